@@ -615,6 +615,7 @@ paths:
       parameters: &page
         - {$ref: "#/components/parameters/project"}
         - {name: from, in: query, schema: {type: integer, minimum: 0, default: 1}, description: First sequence number}
+        - {name: skip_removed, in: query, schema: {type: boolean, default: false}, description: "If the record `from` was removed, begin with the oldest one that is kept"}
         - {$ref: "#/components/parameters/limit"}
         - {$ref: "#/components/parameters/consistency"}
         - {$ref: "#/components/parameters/maxStaleness"}
@@ -624,11 +625,21 @@ paths:
           description: >-
             A page of at most a megabyte. `next` says where the next one begins; the page after the last is empty.
             NDJSON if `Accept` asks for it.
+          headers:
+            X-Swoosh-First-Seq: {schema: {type: integer}, description: "The oldest record that is kept"}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Records"}}
             application/x-ndjson: {schema: {type: string}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
+        "410":
+          description: "`NOT_KEPT`: the record `from` was removed, and `first_seq` is the oldest one that is kept"
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - {$ref: "#/components/schemas/Refused"}
+                  - {type: object, required: [first_seq], properties: {first_seq: {type: integer}}}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -730,7 +741,8 @@ paths:
         Each event has the type `transition`, the WAL record as `data`, and `index.seq` as its id. Send that id as
         `Last-Event-ID` to resume the stream of one project without a gap. Where a stream cannot be resumed, it begins
         with `event: gap`. That happens with `project=*`, with an id that the project has not reached, and after the
-        cluster was restored from a backup. A reader that falls behind is disconnected.
+        cluster was restored from a backup. A `gap` with `first_seq` in its data stands for removed records, and the
+        stream goes on with that record. A reader that falls behind is disconnected.
       parameters:
         - {name: project, in: query, schema: {type: string, default: default}, description: "`*` for all projects"}
         - {name: from, in: query, schema: {type: integer}, description: "First sequence number; default: new events only"}
@@ -1633,7 +1645,11 @@ components:
           schema:
             allOf:
               - {$ref: "#/components/schemas/Refused"}
-              - {type: object, required: [as_of_index], properties: {as_of_index: {type: integer}}}
+              - type: object
+                required: [as_of_index]
+                properties:
+                  as_of_index: {type: integer}
+                  removed_until: {type: string, description: "For an idempotency key, if the project has removed records. A key that was applied up to this time is no longer found"}
     Unavailable:
       description: "The node could not decide the request. Retry after the time in `Retry-After`"
       headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}
@@ -2270,6 +2286,7 @@ components:
           properties:
             project: {type: string}
             seq: {type: integer}
+            first_seq: {type: integer, description: "The oldest record that is kept"}
             boxes:
               description: "The statechart's groups of regions, as the web page draws them. It is empty for `@cluster`"
               type: array
@@ -2629,6 +2646,7 @@ components:
             project: {type: string}
             records: {type: array, items: {type: object}}
             next: {type: [integer, "null"], description: "The value of `from` that gets the next page"}
+            first_seq: {type: integer, description: "The oldest record that is kept; 1 unless records were removed"}
 
     Done:
       type: object
@@ -2762,6 +2780,21 @@ components:
           required: [first_index, last_index]
           properties: {first_index: {type: integer}, last_index: {type: integer}}
           additionalProperties: false
+        disk:
+          type: object
+          description: "What takes the node's disk, and when it will be full"
+          required: [free_bytes, used_bytes, live_bytes, trend, bytes_per_day, full_in_s]
+          properties:
+            free_bytes: {type: integer}
+            used_bytes:
+              type: [object, "null"]
+              description: "By part: records, keys, state, log, snapshots, history and other. Each file counts once. Null until it is measured"
+              additionalProperties: {type: integer}
+            live_bytes: {type: [integer, "null"], description: "An estimate of the store's size without deleted and overwritten rows"}
+            trend: {enum: [unknown, not_growing, growing], description: "Unknown for 15 minutes after a start, or after much space was freed"}
+            bytes_per_day: {type: [integer, "null"], description: "How fast the free space shrinks; null while the trend is unknown"}
+            full_in_s: {type: [integer, "null"], description: "Seconds until the node refuses proposals for lack of space; null unless the trend is `growing`"}
+          additionalProperties: false
         removed: {type: boolean, description: "Whether this node has left the cluster in a change of members"}
         member_change: {$ref: "#/components/schemas/MemberChange"}
         installs:
@@ -2854,6 +2887,7 @@ components:
           type: [object, "null"]
           description: "Only on the leader. The backlog of each configured sink"
           additionalProperties: {$ref: "#/components/schemas/Backlog"}
+        archive: {type: boolean, description: "Whether this node's configuration names an archive"}
         cluster_id: {type: string}
         version: {type: string}
         chart_hash: {type: string, description: "The hash of the active statechart"}

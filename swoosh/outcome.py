@@ -140,7 +140,7 @@ ADVICE: dict[Code, Advice] = {
     Code.UNSUPPORTED_MEDIA: Advice(False, "Send uncompressed JSON in UTF-8, with Content-Type: application/json."),
     Code.RATE_LIMITED: Advice(True, "Wait for as long as Retry-After says, then try again."),
     Code.NOT_FOUND: Advice(False, "Check the spelling of what the reason names. GET /openapi.json lists the routes."),
-    Code.NOT_KEPT: Advice(False, "Choose a later index, or ask another node: GET /wal has every record."),
+    Code.NOT_KEPT: Advice(False, "Choose a later index or record, or ask another node."),
     Code.NOT_IMPLEMENTED: Advice(False, "Use what the reason names instead."),
     Code.TOO_MANY_PROJECTS: Advice(
         False, "Use a project you have, create this one as another identity, or have projects_per_signer raised."

@@ -304,6 +304,7 @@ PLACES = (
         homes=(
             *("cluster/storage/snapshots.py", "cluster/storage/snapshot_install.py", "cluster/storage/syncer.py"),
             *("cluster/storage/append_file.py", "swoosh/client/sync.py", "swoosh/client/transport.py"),
+            "cluster/storage/disk_usage.py",
             *("cluster/telemetry/logs.py", "cluster/runtime/system.py", "cluster/storage/purge.py", CHAOS),
             "cluster/storage/archive.py",
         ),

@@ -17,6 +17,7 @@ import click
 
 from cluster.agents.policy import history
 from cluster.cli.completion import task_ids
+from cluster.cli.disks import print_disks
 from cluster.cli.erased import erasure_in, sentence_about
 from cluster.cli.shared import (
     Connection,
@@ -293,7 +294,7 @@ async def _ask(
 @click.option("--watch", is_flag=True, help="Repeat every second, until interrupted.")
 @connected
 def status(connection: Connection, watch: bool) -> None:
-    """Show each node and its problems, and how many more nodes may fail.
+    """Show each node with its problems and its disk, and how many more nodes may fail.
 
     Exit 2 without a majority, 3 if nodes disagree, 4 if no node answers.
     """
@@ -332,6 +333,7 @@ def print_status(found: Survey, *, as_json: bool = False) -> None:
         print_json({**said, **summary, "warnings": list(found.warnings())})
         return
     print_table(STATUS_COLUMNS, found.rows())
+    print_disks(found.reports)
     for endpoint, reason in found.silent.items():
         say(f"{endpoint} is silent: {reason}")
     if found.refusal:
@@ -479,7 +481,12 @@ class _LogPrinter:
 
     async def catch_up(self) -> None:
         """Print the records that are new."""
-        async for record in self._board.client.wal(self._board.project, start=self._next):
+        async for record in self._board.client.wal(self._board.project, start=self._next, skip_removed=True):
+            if record["seq"] > self._next:
+                say(
+                    f"Records {self._next} to {record['seq'] - 1} were removed from the cluster. If they were "
+                    "archived, --archive shows them."
+                )
             self._next = record["seq"] + 1
             if self._task and history.lacks_task(record) and not self._has_warned:
                 self._has_warned = True

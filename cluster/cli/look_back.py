@@ -23,11 +23,13 @@ from cluster.cli.shared import (
     project_option,
     projects_of,
     run,
+    say,
     token_option,
 )
 from cluster.cli.verify import open_store
 from cluster.integrity.first_difference import Compared, Difference, End, Record, Side, StoreSide, compare
 from cluster.storage.store import Store
+from swoosh import limits
 from swoosh.client import Client
 
 OWN = {"consistency": "local", "max_staleness": "1000000000"}
@@ -92,11 +94,13 @@ def bisect(one: str, other: str, token: str | None, output: str) -> None:
     found = run(_compare(one, other, token))
     need(range(found.upto), "one of the two copies has no log entry yet")
     if output == "json":
-        print_json({"upto": found.upto, "difference": found.difference and found.difference._asdict()})
+        print_json(found._asdict() | {"difference": found.difference and found.difference._asdict()})
     elif found.difference is None:
         click.echo(f"no difference up to entry {found.upto}")
     else:
         _print(found.difference, one, other)
+    if found.not_compared:
+        say(f"Not compared, since one copy has removed all records that the other has: {', '.join(found.not_compared)}")
     if found.difference is not None:
         raise click.exceptions.Exit(1)
 
@@ -126,6 +130,10 @@ class _NodeSide:
         rows = [row async for row in projects_of(self._client, **OWN)]
         return index, {row["project"]: End(row["seq"], row.get("record_hash", ""), row["state_hash"]) for row in rows}
 
+    async def first_seq(self, project: str) -> int:
+        empty = await self._client.get("/wal", **{"project": project, "from": str(limits.INTEGER_MAX)}, **OWN)
+        return int(empty.get("first_seq", 1))  # earlier releases remove nothing
+
     async def record(self, project: str, seq: int) -> Record | None:
         query = {"project": project, "from": str(seq), "limit": "1"}
         records: list[Record] = (await self._client.get("/wal", **query, **OWN))["records"]
@@ -134,6 +142,8 @@ class _NodeSide:
 
 def _print(found: Difference, one: str, other: str) -> None:
     click.echo(f"first difference: entry {found.entry}, project {found.project}, record {found.seq}")
+    if found.may_be_earlier:
+        click.echo("it may have begun earlier: the records before this one were removed")
     left, right = ({} if record is None else record for record in found.records)
     rows = [(name, left.get(name), right.get(name)) for name in sorted({*left, *right})]
     if rows:

@@ -56,7 +56,7 @@ from cluster.security.node_key import NodeKey
 from cluster.security.renewal import Renewal, starting_credentials
 from cluster.security.tls import Credentials, PeerName
 from cluster.shhh.scanner import Scanner
-from cluster.storage import layout
+from cluster.storage import disk_usage, layout
 from cluster.storage.history import History
 from cluster.storage.kv import Family, RocksKeyValue, StoreMissing, free_bytes
 from cluster.storage.purge import DirectoryPurger
@@ -251,6 +251,13 @@ async def run(
             peers=peers,
             send=sockets.send,
             free_bytes=partial(free_bytes, settings.data_dir),
+            measure_disk=partial(
+                disk_usage.measure,
+                kv,
+                store=settings.store_path,
+                snapshots=settings.snapshots_path,
+                history=settings.history_path,
+            ),
             check_snapshot=partial(check_in_background, history=settings.history_path, limits=settings.history),
             history=_history(settings),
             addresses=addresses,

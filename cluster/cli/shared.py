@@ -303,10 +303,13 @@ async def place(client: Client, project: str, text: str) -> str:
     """A place in the log as the nodes read it: an index or a time. ``text`` may also be the HLC of a step."""
     if "#" not in text:
         return text.removesuffix(" UTC")
-    async for record in client.wal(project):
+    kept = newest = 0
+    async for record in client.wal(project, skip_removed=True):
         if record["hlc"] == text:
             return str(record["index"])
-    fail(f"no step of {project} has the HLC {text}; `swoosh log` lists them")
+        kept, newest = kept + 1, record["seq"]
+    removed = f", except for {newest - kept} that were removed" if newest > kept else ""
+    fail(f"no step of {project} has the HLC {text}; `swoosh log` lists them{removed}")
 
 
 async def whole_hash(client: Client, project: str, text: str) -> str:
@@ -537,6 +540,15 @@ def cell(value: Any) -> str | None:
 def signer_end(principal: str) -> str:
     """The end of a principal: all of them begin alike."""
     return principal[-SHORT_DIGITS:]
+
+
+def size_text(size: float) -> str:
+    """A number of bytes for people, such as ``1.5 GiB``."""
+    for unit in ("KiB", "MiB", "GiB"):
+        size /= 1024
+        if size < 1_000:
+            return f"{size:.{1 if 0 < size < 10 else 0}f} {unit}"
+    return f"{size / 1024:,.1f} TiB"
 
 
 def short(text: str | None) -> str:

@@ -35,7 +35,9 @@ TO_BROWSERS = {
 _MAY_BE_SENT = (
     "Authorization, Content-Type, Idempotency-Key, X-Swoosh-Idem-Key, X-Swoosh-HLC, X-Swoosh-Window-Id, X-Request-Id"
 )
-_MAY_BE_READ = "Retry-After, X-Request-Id, X-Swoosh-Node, X-Swoosh-Leader, X-Swoosh-Index, X-Swoosh-State-Hash"
+_MAY_BE_READ = (
+    "Retry-After, X-Request-Id, X-Swoosh-Node, X-Swoosh-Leader, X-Swoosh-Index, X-Swoosh-State-Hash, X-Swoosh-First-Seq"
+)
 _ADVICE = {
     Code.UNSIGNED: "send Authorization: Bearer and a service token or JWT that this node knows",
     Code.NOT_AUTHORISED: "use a token with one of the roles in the reasons, or for the agent it is about",

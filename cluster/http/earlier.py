@@ -86,7 +86,7 @@ async def see(request: web.Request, project: str, upto: Mark, **further: Any) ->
     if isinstance(found, Unavailable):
         raise Ended(found)
     if isinstance(found, NotKept):
-        oldest = node.look_back.oldest()
+        oldest = node.look_back.oldest(project)
         shown = "none can be shown yet" if oldest is None else f"the oldest that can be shown is {oldest}"
         raise Ended(responses.refuse(Code.NOT_KEPT, f"{found.reason}; {shown}", oldest=oldest))
     return found

@@ -73,6 +73,7 @@ async def get_health(request: web.Request) -> web.Response:
                 "peers": raft.peers(),
             },
             "log": {"first_index": raft.first_index, "last_index": raft.last_index},
+            "disk": {"free_bytes": node.disk.free_bytes, **node.disk_space.document()},
             "member_change": node.member_change.document(),
             "removed": node.greetings.is_removed,
             "installs": installs_of(node),
@@ -156,7 +157,7 @@ def installs_of(node: Node) -> dict[str, Any]:
 def gauges(node: Node, *, watchers: int) -> Gauges:
     """The values of the node's gauges."""
     raft, quorum = node.raft, quorum_of(node)
-    peers = raft.peers()
+    peers, usage = raft.peers(), node.disk_space.usage
     return Gauges(
         role=raft.role.name.lower(),
         term=raft.term,
@@ -181,6 +182,9 @@ def gauges(node: Node, *, watchers: int) -> Gauges:
         watchers=watchers,
         disk_stalled_s=raft.stalled_s or 0.0,
         disk_free_bytes=node.disk.free_bytes,
+        disk_used_bytes={} if usage is None else {part.value: size for part, size in usage.parts.items()},
+        store_live_bytes=None if usage is None else usage.live_bytes,
+        disk_seconds_left=node.disk_space.seconds_left,
         findings=node.secret_check.counts,
         policy_agrees=node.secret_check.document()["agrees"],
         outbound_open=node.outbound_rules.closed(None) is None,

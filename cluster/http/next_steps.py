@@ -33,6 +33,7 @@ async def get_next_steps(request: web.Request) -> web.Response:
         {
             "project": project.id,
             "seq": project.seq,
+            "first_seq": node.store.first_seq(project.id),
             "boxes": [] if project.id == CLUSTER else boxes(chart, project),
             "last": None if last is None else _last(chart, project, wal.decode(last)),
             "steps": [_step(project, step) for step in steps],

@@ -2,6 +2,9 @@
 
 WAL and Decision Records are sent as the exact bytes that were hashed. Refusals are kept on each node for a short time
 and belong to no hash. They show who was refused here, and why.
+
+A page that would begin with removed records is refused, unless the caller asks to skip them. A caller that knows
+nothing of retention would otherwise take the rest for the whole history, or count its way to the same page for ever.
 """
 
 from __future__ import annotations
@@ -55,14 +58,24 @@ async def get_decisions(request: web.Request) -> web.Response:
 
 async def _page(request: web.Request, read: Callable[[str, int, int], Iterable[bytes]]) -> web.Response:
     project = project_of(request)
-    start = number(request, "from", 1)
+    start = max(1, number(request, "from", 1))
     limit = max(1, number(request, "limit", PAGE, PAGE_MAX))
+    skips_removed = flag(request, "skip_removed")
     await consistent(request)
+    first = request.app[NODE].store.first_seq(project)
+    if start < first and not skips_removed:
+        reason = f"records 1 to {first - 1} of {project} were removed; the oldest that is kept is {first}"
+        to_do = f"Begin at from={first}, or add skip_removed=true. An archive may have the earlier records."
+        return responses.refuse(Code.NOT_KEPT, reason, first_seq=first, help=to_do)
+    start = max(start, first)
     found, is_whole = _filled(read(project, start, limit + 1), limit)
     if _wants_lines(request):
-        return responses.ndjson(found)
-    more, records = None if is_whole else max(start, 1) + len(found), [msgspec.Raw(data) for data in found]
-    return responses.ok({"project": project, "records": records, "next": more, **provenance(request)})
+        response = responses.ndjson(found)
+    else:
+        page = {"records": [msgspec.Raw(data) for data in found], "next": None if is_whole else start + len(found)}
+        response = responses.ok({"project": project, **page, "first_seq": first, **provenance(request)})
+    response.headers[responses.FIRST_SEQ] = str(first)
+    return response
 
 
 def _filled(records: Iterable[bytes], limit: int) -> tuple[list[bytes], bool]:
@@ -86,7 +99,12 @@ async def get_decision(request: web.Request) -> web.Response:
     data = node.store.decision(dr_id)
     if data is None:
         index = node.machine.position.index
-        return responses.refuse(Code.NOT_FOUND, f"no decision {dr_id} as of index {index}", as_of_index=index)
+        to_do = (
+            "Check the id. The record may also have been removed: GET /decisions of its project says whether any were, "
+            "and an archive may have it."
+        )
+        reason = f"no decision {dr_id} as of index {index}"
+        return responses.refuse(Code.NOT_FOUND, reason, as_of_index=index, help=to_do)
     return responses.record(data)
 
 

@@ -33,6 +33,7 @@ from swoosh.outcome import (
 JSON = "application/json"
 NDJSON = "application/x-ndjson"
 INDEX = "X-Swoosh-Index"
+FIRST_SEQ = "X-Swoosh-First-Seq"
 """For an accepted proposal, the index in the body; for all other answers, the newest that this node has applied."""
 STATE_HASH = "X-Swoosh-State-Hash"
 """What the body says about the project's hash; if it says nothing, the current hash on this node."""

@@ -36,6 +36,7 @@ from swoosh import canonical, idempotency, limits, wal
 from swoosh import proposal as proposals
 from swoosh.entry import BatchItem, Item, answer_count
 from swoosh.errors import UNREADABLE, Malformed
+from swoosh.hlc import time_text
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
 
 routes = web.RouteTableDef()
@@ -286,7 +287,7 @@ def _members(body: bytes) -> list[bytes]:
 @routes.get(r"/transitions/{key:[\s\S]+}")
 async def get_outcome(request: web.Request) -> web.Response:
     """The outcome recorded for an idempotency key. A 404 names the entry up to which this node has looked, and is not
-    final.
+    final. It also says up to when keys are forgotten: a node cannot tell a removed key from one that was never used.
     """
     node = request.app[NODE]
     project_id = project_of(request)
@@ -297,7 +298,11 @@ async def get_outcome(request: web.Request) -> web.Response:
         index = node.machine.position.index
         reason = f"no transition of {project_id} with this key is applied as of index {index}"
         to_do = "Check project and idem_key. A proposal that is still on its way may yet be applied."
-        return responses.refuse(Code.NOT_FOUND, reason, as_of_index=index, help=to_do)
+        if (removed := node.store.removed(project_id)) is None:
+            return responses.refuse(Code.NOT_FOUND, reason, as_of_index=index, help=to_do)
+        until = time_text(removed.stamp_ms)
+        gap = f"records 1 to {removed.seq} were removed with their keys, so it may have been applied up to {until}"
+        return responses.refuse(Code.NOT_FOUND, reason, gap, as_of_index=index, removed_until=until, help=to_do)
     return responses.respond(found)
 
 

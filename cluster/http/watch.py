@@ -23,6 +23,7 @@ from swoosh import wal
 from swoosh.errors import Malformed
 from swoosh.machine import Applied
 from swoosh.outcome import Code
+from swoosh.retention import Removal
 
 routes = web.RouteTableDef()
 
@@ -98,7 +99,8 @@ class Recent:
 
     def __init__(self, project: str, past: Iterable[Event] = ()) -> None:
         self.project = project
-        self._events: deque[Event] = deque(maxlen=RECENT)
+        self._events: deque[Event | None] = deque(maxlen=RECENT)
+        """None keeps the place of an event whose record was removed, since watchers count the places."""
         self.count = 0
         """How many events there were; the newest of them are kept."""
         self.see(past)
@@ -109,9 +111,15 @@ class Recent:
         self._events += fresh
         self.count += len(fresh)
 
+    def forget(self, removal: Removal) -> None:
+        """Drop the events whose records were removed."""
+        for place, event in enumerate(list(self._events)):
+            if event and event.project == removal.project and event.seq <= removal.upto:
+                self._events[place] = None
+
     def newest(self, most: int) -> list[Event]:
         """At most so many of the newest events, oldest first."""
-        return list(self._events)[max(0, len(self._events) - most) :]
+        return [event for event in list(self._events)[max(0, len(self._events) - most) :] if event]
 
 
 class SamplingWatcher(Watcher):
@@ -183,6 +191,8 @@ class Watchers:
             self._all.see(events)
             for watcher in self._open:
                 watcher.see(events)
+        for removal in applied.removals:
+            self._all.forget(removal)
 
     def on_leader(self, leader: str | None) -> None:
         """Called when another member leads, or none."""
@@ -203,7 +213,7 @@ WATCHERS = web.AppKey("watchers", Watchers)
 @routes.get("/watch", allow_head=False)
 async def get_watch(request: web.Request) -> web.StreamResponse:
     """Stream the events of `project` (`*` for all) after `from` or `Last-Event-ID`. The stream of one project resumes
-    without a gap.
+    without a gap, unless records were removed.
     """
     node, watchers = request.app[NODE], request.app[WATCHERS]
     project = EVERY_PROJECT if request.query.get("project") == EVERY_PROJECT else project_of(request)
@@ -277,18 +287,21 @@ def is_cut_off(node: Node) -> bool:
     return node.health.age_s() > CUT_OFF_SECONDS
 
 
-def _gap(reason: str) -> bytes:
-    return b'event: gap\ndata: {"do":"read /state again; %b"}\n\n' % reason.encode()
+def _gap(reason: str, **more: int) -> bytes:
+    return b"event: gap\ndata: %b\n\n" % msgspec.json.encode({"do": f"read /state again; {reason}", **more})
 
 
 async def _replay(stream: web.StreamResponse, node: Node, project: str, after: int) -> int:
-    """Send the stored events after a sequence number. Returns the last number sent."""
+    """Send the stored events after a sequence number, and a gap wherever records were removed, even while a slow reader
+    was still on its way to them. Returns the last number sent."""
     while True:
         records = list(node.store.wal(project, after + 1, REPLAY_SLICE))
         if not records:
             return after
         events = list(_events(records))
-        await stream.write(b"".join(event.encode() for event in events))
+        first = events[0].seq
+        gap = _gap(f"records {after + 1} to {first - 1} were removed", first_seq=first) if first > after + 1 else b""
+        await stream.write(gap + b"".join(event.encode() for event in events))
         after = events[-1].seq
 
 

@@ -1,7 +1,8 @@
 """Shows earlier states of projects: asks a separate process (cluster/integrity/earlier_state.py), one at a time.
 
-The node only sends it the newest entries, in small slices, and checks the result against the records it keeps for good.
-So callers and consensus notice little of it, however far it goes back.
+The node only sends it the newest entries, in small slices, and checks the result against its records. So callers and
+consensus notice little of it, however far it goes back. The history may outlast the records of a project, but it shows
+nothing that they no longer have.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from typing import Any
 import msgspec
 import structlog
 
-from cluster.integrity.earlier_state import Answer, Continued, Key, NotKept, Question, Step
+from cluster.integrity.earlier_state import Answer, Continued, Earlier, Key, NotKept, Question, Step
 from cluster.raft.driver import Raft
 from cluster.runtime.clock import Clock, done_by
 from cluster.storage.history import LENGTH_BYTES, History, Mark, frame_of
@@ -51,9 +52,11 @@ class LookBack:
         self._cluster_id, self._store, self._raft, self._clock = cluster_id(genesis), store, raft, clock
         self._turn = asyncio.Semaphore(1)  # protects no data: it limits these reads to one processor
 
-    def oldest(self) -> int | None:
-        """The index of the oldest state that can be shown; None if there is none yet."""
-        return next((part.begin.index for part in self.history.parts()), None)
+    def oldest(self, project: str) -> int | None:
+        """The index of the oldest state of a project that can be shown; None if there is none yet."""
+        removed = self._store.removed(project)
+        least = max(self._store.erased_at, removed.index if removed else 0)
+        return next((max(part.begin.index, least) for part in self.history.parts()), None)
 
     async def see(
         self, project: str, upto: Mark, deadline: float, *, since: Mark | None = None, steps_max: int = 0
@@ -75,6 +78,8 @@ class LookBack:
         if isinstance(answer, NotKept):
             return answer
         project = await self._put_together(question.project, answer.rows) if answer.rows else None
+        if project is not None and (gone := self._gone(project, answer)):
+            return gone
         if project is not None and project.seq and not self._is_recorded(project):
             _log.error("an earlier state contradicts the records", project=project.id, seq=project.seq, at=answer.at)
             return NotKept("replaying this node's log does not give the recorded state; ask another node")
@@ -138,8 +143,20 @@ class LookBack:
                 return found
             await self._clock.sleep(0)
 
+    def _gone(self, project: Project, answer: Earlier) -> NotKept | None:
+        """The refusal for an answer that has something from before an erasure, or from removed records."""
+        erased_at, step = self._store.erased_at, next(iter(answer.steps), None)
+        if answer.at.index < erased_at or (step and step.index <= erased_at):  # that step's changes show what it erased
+            return NotKept(f"entry {erased_at} has erased a project, and with it all earlier states")
+        removed = self._store.removed(project.id)
+        if removed and (project.seq < removed.seq or (step and step.seq <= removed.seq)):
+            return NotKept(f"records 1 to {removed.seq} of {project.id} were removed")
+        return None
+
     def _is_recorded(self, project: Project) -> bool:
         """Whether this is the state that the last record of a project led to."""
+        if (removed := self._store.removed(project.id)) and removed.seq == project.seq:
+            return (removed.record_hash, removed.state_hash) == (project.wal_head, project.state_hash)
         record = self._store.record(project.id, project.seq)
         if record is None or wal.record_hash(record) != project.wal_head:
             return False

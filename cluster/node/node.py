@@ -25,6 +25,7 @@ from cluster.node.background import BackgroundTasks
 from cluster.node.catch_up import CatchUp
 from cluster.node.change_readiness import ChangeReadiness
 from cluster.node.cleanup import Cleanup
+from cluster.node.disk_space import DiskSpace
 from cluster.node.election_log import ElectionLog
 from cluster.node.forwarder import Forwarder
 from cluster.node.greetings import Greetings
@@ -154,6 +155,7 @@ class Node:
             least=config.file.disk.free_min_mib * MIB,
             patience=config.timing.election_min,
         )
+        self.disk_space = DiskSpace(clock, least=config.file.disk.free_min_mib * MIB)
         self.refusals = RefusalLog(store.reject, clock, lambda: self.raft.stalled_s is None)
         self._add_member_changes()
         self.health = self._health(gate)
@@ -308,6 +310,8 @@ class Node:
             _ = self.spawn(job)
         if self.certificate is not None:
             _ = self.spawn(self.certificate.watch.run())
+        if self._parts.measure_disk is not None:
+            _ = self.spawn(self.disk_space.run(self._parts.measure_disk))
 
     def follow(self, files: FileWatch) -> None:
         """Reload these files when they change, and report errors in them as health warnings."""
@@ -410,6 +414,7 @@ class Node:
         """What a node does twice a second."""
         self.checkpoints.tick()
         self.disk.look()
+        self.disk_space.note(self.disk.free_bytes)
         if self.disk.is_stalled:
             self._proposals.refuse_queued(self.disk.trouble or "", Code.DISK_SLOW)
         if successor := self._unfit.successor(self.raft.role is Role.LEADER, self.raft.successors):

@@ -6,7 +6,7 @@ clocks, disks and sockets in one case, simulated ones in the other.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 from cluster.network.outbound import Send
@@ -20,6 +20,7 @@ from cluster.security.caller_certificate import CallerCertificate
 from cluster.security.node_key import NodeKey
 from cluster.security.renewal import Renewal
 from cluster.storage.archive import DiskFolder, OpenFolder
+from cluster.storage.disk_usage import DiskUsage
 from cluster.storage.history import History
 from cluster.storage.kv import KeyValue
 from cluster.storage.purge import Purger
@@ -46,6 +47,7 @@ class Parts:
         peers: carries questions to other members (cluster/network/peer_calls.py).
         send: sends a request to an outside system.
         free_bytes: how much may still be written to the disk of the store.
+        measure_disk: says what takes the disk; None if the node has no real one.
         check_snapshot: examines each new snapshot; None skips that.
         history: what was proposed, to show earlier states; None if this node keeps none.
         certificate: what this node shows to the other members; None if it has none.
@@ -67,6 +69,7 @@ class Parts:
     peers: Peers
     send: Send
     free_bytes: Callable[[], int]
+    measure_disk: Callable[[], Awaitable[DiskUsage]] | None = None
     check_snapshot: Check | None = None
     history: History | None = None
     certificate: Renewal | None = None

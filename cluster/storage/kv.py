@@ -124,6 +124,13 @@ class Batch:
         self.operations.append(DeleteRange(family, start, end))
 
 
+class Size(msgspec.Struct, frozen=True):
+    """The bytes of a family's table files, and RocksDB's estimate of how many of them hold current rows."""
+
+    tables: int
+    live: int
+
+
 class StoreMissing(Exception):
     """There is no store at this path, and `open` does not create one."""
 
@@ -255,6 +262,11 @@ class RocksKeyValue:
             Checkpoint(self._db).create_checkpoint(str(path))
         except Exception as error:
             self._fail("checkpoint", error)
+
+    def size(self, family: Family) -> Size:
+        """What a family takes on the disk, without the rows that are still in memory. This reads no file."""
+        read = self._tables[family].property_int_value
+        return Size(read("rocksdb.total-sst-files-size") or 0, read("rocksdb.estimate-live-data-size") or 0)
 
     # --- removing deleted rows from the files; all of these are slow, and may run in a thread -------------------------
 

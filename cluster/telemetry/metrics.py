@@ -12,6 +12,7 @@ Each node has its own registry, because a simulation runs several nodes in one p
 
 from __future__ import annotations
 
+import math
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -66,6 +67,9 @@ class Gauges(NamedTuple):
     watchers: int
     disk_stalled_s: float
     disk_free_bytes: int
+    disk_used_bytes: Mapping[str, int] = {}
+    store_live_bytes: int | None = None
+    disk_seconds_left: float | None = None
     checkpoint_index: int = 0
     halted: bool = False
     scrub_passes: int = 0
@@ -281,6 +285,13 @@ def _gauges(now: Gauges) -> Iterator[Metric]:
     yield gauge("swoosh_scrub_steps", "Rows and records read in the current check of stored data", now.scrub_steps)
     yield gauge("swoosh_disk_stalled_seconds", "How long the current disk sync has taken, or 0", now.disk_stalled_s)
     yield gauge("swoosh_disk_free_bytes", "Free space on the store's file system", now.disk_free_bytes)
+    used = "Disk space of records, keys, state, log, snapshots, history and other files of the store"
+    yield _family("swoosh_disk_used_bytes", used, ("part",), now.disk_used_bytes)
+    if now.store_live_bytes is not None:
+        live = "Estimated size of the store without deleted and overwritten rows"
+        yield gauge("swoosh_store_live_bytes", live, now.store_live_bytes)
+    full = "Time until the disk is full at the present rate; +Inf if it is not filling, NaN until that is known"
+    yield gauge("swoosh_disk_left_seconds", full, math.nan if now.disk_seconds_left is None else now.disk_seconds_left)
     yield gauge("swoosh_http_watchers", "Open event streams", now.watchers)
     reachable, lag = now.peers_reachable, {peer: now.peers_lag.get(peer, 0) for peer in now.peers_reachable}
     yield _family("swoosh_raft_peer_reachable", "1 while the peer is connected", ("peer",), reachable)

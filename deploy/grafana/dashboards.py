@@ -111,6 +111,19 @@ DASHBOARDS = {
         Panel("Entries a member lacks", "short", {"{{peer}}": "max by (peer) (swoosh_raft_peer_lag{$job})"}),
         Panel("Waiting for a sync", "s", {"{{instance}}": "swoosh_disk_stalled_seconds{$job}"}),
         Panel("Free disk", "bytes", {"{{instance}}": "swoosh_disk_free_bytes{$job}"}),
+        Panel(
+            "What takes the disk, on the node with most",
+            "bytes",
+            {
+                "{{part}}": "max by (part) (swoosh_disk_used_bytes{$job})",
+                "live data of the store": "max(swoosh_store_live_bytes{$job})",
+            },
+        ),
+        Panel(
+            "Until the disk is full, up to a year",
+            "s",
+            {"{{instance}}": "clamp_max(swoosh_disk_left_seconds{$job}, 31536000)"},
+        ),
         Panel("Running snapshot check", "s", {"{{instance}}": "swoosh_snapshot_check_running_seconds{$job}"}),
         Panel("Clock is right", "short", {"{{instance}}": "swoosh_clock_ok{$job}"}),
         Panel("Since the last backup", "s", {"backup": "min(swoosh_backup_age_seconds{$job})"}),

@@ -88,6 +88,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left, and refuses proposals below 256 MiB."
           runbook: docs/troubleshooting.md#a-disk-is-slow-or-full
+      - alert: SwooshDiskFillsUp
+        # A week leaves time to enlarge a disk. The wait outlasts the first filling of the log and the write buffers.
+        expr: swoosh_disk_left_seconds < 604800
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "At the present rate, the disk of {{ $labels.instance }} is full in {{ $value | humanizeDuration }}."
+          runbook: docs/troubleshooting.md#a-disk-fills-up
       - alert: SwooshSnapshotCheckBehind
         # A check gets only idle processor time. Until it ends, the node keeps its whole log and its old snapshots.
         expr: swoosh_snapshot_check_running_seconds > 1800
@@ -147,8 +155,15 @@ groups:
         annotations:
           summary: "{{ $labels.sink }} lacks records that are {{ $value | humanizeDuration }} old."
           runbook: docs/troubleshooting.md#records-are-not-delivered
+      - alert: SwooshRemovalHeldUp
+        expr: min by (job) (swoosh_provider_ok{provider=~"retention|archive"}) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Old data is not removed, for example because the archive cannot be written; `swoosh status` says why.
+          runbook: docs/troubleshooting.md#old-data-is-not-removed
       - alert: SwooshOutsideSystem
-        expr: min by (job, provider) (swoosh_provider_ok) == 0
+        expr: min by (job, provider) (swoosh_provider_ok{provider!~"retention|archive"}) == 0
         for: 5m
         labels: {severity: warning}
         annotations:

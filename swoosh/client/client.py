@@ -457,22 +457,32 @@ class Client:
     async def recorded(self, idem_key: str, project: str = DEFAULT_PROJECT) -> Accepted | None:
         """What was applied under a key; None if nothing was applied yet. That may still change.
 
+        In a project with a retention period, it is also None for a key that is older than the period.
+
         Raises:
             Unavailable, Rejected: as for ``get``.
         """
         reply = await self._get(answers.result_path(idem_key, project), self._deadline())
         return None if reply.status == 404 else answers.read(reply, Accepted)
 
-    async def wal(self, project: str = DEFAULT_PROJECT, *, start: int = 1) -> AsyncIterator[dict[str, Any]]:
+    async def wal(
+        self, project: str = DEFAULT_PROJECT, *, start: int = 1, skip_removed: bool = False
+    ) -> AsyncIterator[dict[str, Any]]:
         """A project's WAL records in order, from sequence number ``start`` to the newest one.
 
+        With ``skip_removed``, records that the cluster has removed are left out; ``seq`` then shows the gap.
+
         Raises:
-            Unavailable, Rejected: as for ``get``.
+            Rejected: with the code NOT_KEPT if the next record was removed. Otherwise as for ``get``.
+            Unavailable: as for ``get``.
         """
         following: int | None = start
         while following is not None:
             query = {"project": project, "from": str(following), "limit": str(_WAL_PAGE)}
-            page = answers.read(await self._get(_with_query("/wal", query), self._deadline()), answers.Records)
+            reply = await self._get(_with_query("/wal", query), self._deadline())
+            if skip_removed and reply.status == 410:  # not at once: nodes of earlier releases refuse the parameter
+                reply = await self._get(_with_query("/wal", query | {"skip_removed": "true"}), self._deadline())
+            page = answers.read(reply, answers.Records)
             for record in page.records:
                 yield record
             following = page.next
@@ -481,7 +491,8 @@ class Client:
         """Accepted transitions as they happen, for ever; ``after`` is the id of the last one seen.
 
         Use events as a hint to read the state, not as proof of it. ``watch`` reconnects to any node that answers, and
-        resumes after the last event. It waits for a project that does not exist yet, and logs a warning.
+        resumes after the last event. It waits for a project that does not exist yet, and logs a warning. In place of
+        records that were removed, it yields one event without a transition.
 
         Raises:
             Rejected: the request was refused.

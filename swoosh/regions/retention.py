@@ -47,7 +47,7 @@ class ProjectPeriod(Period, frozen=True):
 
 @guard
 def period_sound(c: Context) -> Verdict:
-    """Reads the inputs; refuses a period under a second, and without ``allow_short`` one under a day."""
+    """Reads the inputs; refuses a period under a second, and one under a day unless that is allowed."""
     period = c.inputs.period_ms
     if not period:
         return passed("no period is named")

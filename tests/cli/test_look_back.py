@@ -15,9 +15,9 @@ from cluster.storage.history import Mark
 from cluster.storage.kv import RocksKeyValue
 from swoosh.outcome import Change
 from tests.cli.conftest import Operator
-from tests.helpers.desk import KEYS
+from tests.helpers.desk import KEYS, Desk
 from tests.helpers.store_history import history, recorded
-from tests.helpers.terminal import typed
+from tests.helpers.terminal import listening, typed
 
 LAST = len(history().entries)
 
@@ -106,3 +106,28 @@ async def test_bisect_compares_stores_and_nodes(operator: Operator, stores: tupl
     other_cluster = await bisect(node, stores[0])
     assert other_cluster.exit_code == 1 and "first difference: entry " in other_cluster.stdout
     assert (await bisect(stores[0], "nowhere")).exit_code == 2
+
+
+async def test_commands_say_that_records_were_removed(operator: Operator) -> None:
+    operator.desk.does("atlas", "PROJECT_CREATED", {"brief": "b"}, "proposer")
+    created = json.loads((await operator.run("log", "--project", "atlas", "-o", "json")).stdout)
+    operator.desk.removes("atlas", 1)
+    done = await operator.run("log", "--project", "atlas")
+    assert done.exit_code == 0 and "Records 1 to 1 were removed" in done.stderr
+    assert [line.split()[0] for line in done.stdout.splitlines()] == ["2", "3"]
+    assert (await operator.run("log", "--project", "atlas", "--from", "2")).stderr == ""
+    done = await operator.run("state", "--project", "atlas", "--at", created["hlc"])
+    assert done.exit_code == 1 and "except for 1 that were removed" in done.stderr
+
+
+async def test_bisect_compares_what_two_nodes_still_keep(operator: Operator) -> None:
+    other = Desk()
+    for desk, brief in ((operator.desk, "one"), (other, "other")):
+        desk.does("atlas", "PROJECT_CREATED", {"brief": brief}, "proposer")
+    other.removes("atlas", 1)
+    async with listening(other) as url:
+        behind = await typed("bisect", operator.url, url)
+        operator.desk.removes("atlas", 2)
+        differs = await typed("bisect", operator.url, url)
+    assert behind.exit_code == 0 and "has removed all records that the other has: atlas" in behind.stderr
+    assert differs.exit_code == 1 and "project atlas, record 3\nit may have begun earlier" in differs.stdout

@@ -19,6 +19,7 @@ tests:
       - {series: 'swoosh_halted{job="swoosh", instance="a"}', values: 0x200}
       - {series: 'swoosh_disk_stalled_seconds{job="swoosh", instance="a"}', values: 0x200}
       - {series: 'swoosh_disk_free_bytes{job="swoosh", instance="a"}', values: 90000000000x200}
+      - {series: 'swoosh_provider_ok{job="swoosh", instance="a", provider="retention"}', values: 1x200}
       - {series: 'swoosh_snapshot_check_running_seconds{job="swoosh", instance="a"}', values: 0+5x200}
       - {series: 'swoosh_clock_ok{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_ready{job="swoosh", instance="a"}', values: 1x200}
@@ -57,6 +58,17 @@ tests:
       - expr: count by (alertname, peer) (ALERTS{alertstate="firing"})
         eval_time: 65s
         exp_samples: [{labels: '{alertname="SwooshPeerUnreachable", peer="c"}', value: 1}]
+
+  - name: an archive that cannot be written has its own alert, and only that
+    interval: 5s
+    input_series:
+      - {series: 'swoosh_provider_ok{job="swoosh", instance="a", provider="retention"}', values: 0x200}
+      - {series: 'swoosh_provider_ok{job="swoosh", instance="a", provider="archive"}', values: 0x200}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="SwooshRemovalHeldUp"}', value: 1}]
 
   - name: a certificate for callers may be short-lived
     interval: 5s

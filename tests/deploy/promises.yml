@@ -1,4 +1,4 @@
-# `promtool test rules`: the alerts about promises look back for hours, so they are evaluated less often here.
+# `promtool test rules`: the alerts about promises and filling disks look back for hours, so they are evaluated less often here.
 rule_files: [../../deploy/prometheus/alerts.yml]
 evaluation_interval: 1m
 
@@ -55,3 +55,15 @@ tests:
       - {expr: 'max(swoosh:outage:seconds)', eval_time: 66m, exp_samples: [{labels: '{}', value: 0}]}
       - {expr: 'count(ALERTS{alertname="SwooshOutages"})', eval_time: 66m, exp_samples: [{labels: '{}', value: 1}]}
       - {expr: 'count(ALERTS{alertname="SwooshOutages"})', eval_time: 105m, exp_samples: []}
+
+  - name: a disk fills up, and a short burst on another is no alert
+    interval: 1m
+    input_series:
+      - {series: 'swoosh_disk_left_seconds{job="swoosh", instance="a"}', values: 500000-60x70}
+      - {series: 'swoosh_disk_left_seconds{job="swoosh", instance="b"}', values: 90000x40 9000000x30}
+      - {series: 'swoosh_disk_left_seconds{job="swoosh", instance="c"}', values: Inf+0x70}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 55m, exp_samples: []}
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples: [{labels: '{alertname="SwooshDiskFillsUp", instance="a"}', value: 1}]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import subprocess
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -41,7 +42,7 @@ def scraped(host: NodeHost) -> Iterator[dict[str, str]]:
     metrics.observe(lambda: gauges(host.node, watchers=0))
     for family in text_string_to_metric_families(metrics.exposition().decode()):
         for name, labels, value, *_ in family.samples:
-            if name in ALERTS.read_text():
+            if name in ALERTS.read_text() and math.isfinite(value):
                 at = ", ".join(
                     f'{key}="{text}"' for key, text in {**labels, "job": "swoosh", "instance": host.name}.items()
                 )

@@ -7,16 +7,19 @@ import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass, field
 from ipaddress import ip_network
+from itertools import islice
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from msgspec.structs import asdict
 
 from cluster.config.file import Http
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import OutboundRules
 from cluster.node.cleanup import Progress
+from cluster.node.disk_space import DiskSpace
 from cluster.node.election_log import ElectionLog
 from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import Admission
@@ -34,6 +37,7 @@ from cluster.security.node_key import NodeKey
 from cluster.shhh.policy import BUILT_IN, Policy
 from cluster.shhh.scanner import Scanner
 from cluster.storage.kv import MemoryKeyValue
+from cluster.storage.oldest_records import oldest
 from cluster.storage.snapshot_install import File
 from cluster.storage.store import Store
 from swoosh import entry as log_entry
@@ -147,6 +151,7 @@ class Desk:
         self.member_change = SimpleNamespace(document=lambda: None)
         self.raft = FakeRaft(self)
         self.disk = SimpleNamespace(trouble=None, free_bytes=1 << 40)
+        self.disk_space = DiskSpace(self.clock, least=0)
         self.certificate: Any = None
         self.caller_certificate: Any = None
         self.license, self.elections = LicenseGate(self.machine, self.clock), ElectionLog("n1", self.clock)
@@ -282,6 +287,12 @@ class Desk:
         assert isinstance(admitted, ProposalItem), admitted
         (outcome,) = self._judge(admitted, False)
         assert isinstance(outcome, Accepted), outcome
+
+    def removes(self, project: str, count: int) -> None:
+        """Remove a project's oldest records. The step says that they are old enough, so no time has to pass."""
+        self.does(project, "RETENTION_SET", {"period_ms": 1_000, "allow_short": True}, "admin")
+        *_, (_, last) = islice(oldest(self.store, project), count)
+        self.does(project, "RECORDS_REMOVED", asdict(last) | {"stamp_ms": last.stamp_ms - 1_000}, "node")
 
     def states(self, kind: str, subject: str, body: dict[str, Any]) -> None:
         """Let a provider report a fact."""

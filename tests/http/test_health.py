@@ -5,7 +5,10 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.network.circuit_breaker import FAILURES
+from cluster.node.disk_space import DiskSpace
 from cluster.raft.driver import Role
+from cluster.runtime.clock import ManualClock
+from cluster.storage.disk_usage import DiskUsage, Part
 from tests.helpers.desk import Desk
 from tests.http.conftest import Caller
 
@@ -144,3 +147,27 @@ async def test_refusals_are_counted_by_code_and_found_by_key(desk: Desk, ask: Ca
 async def test_the_metrics_show_how_long_a_snapshot_check_has_run(desk, ask):
     desk.snapshots.check_running_s = 1_900.0
     assert "swoosh_snapshot_check_running_seconds 1900.0" in (await ask.get("/metrics")).text
+
+
+async def test_health_and_metrics_show_what_takes_the_disk(desk: Desk, ask: Caller) -> None:
+    assert (await ask.get("/health")).body["disk"] == {
+        **dict.fromkeys(("used_bytes", "live_bytes", "bytes_per_day", "full_in_s")),
+        "free_bytes": 1 << 40,
+        "trend": "unknown",
+    }
+    assert "swoosh_disk_left_seconds NaN" in (await ask.get("/metrics")).text
+
+    clock = ManualClock()
+    space = desk.disk_space = DiskSpace(clock, least=0)
+    space.usage = DiskUsage({Part.RECORDS: 700, Part.LOG: 30}, live_bytes=500)
+    for free in range(7_200, 5_999, -60):
+        clock.advance(60)
+        space.note(free)
+    disk = (await ask.get("/health")).body["disk"]
+    assert (disk["used_bytes"], disk["live_bytes"]) == ({"records": 700, "log": 30}, 500)
+    assert (disk["trend"], disk["bytes_per_day"], disk["full_in_s"]) == ("growing", 86_400, 6_000)
+    assert {
+        'swoosh_disk_used_bytes{part="records"} 700.0',
+        "swoosh_store_live_bytes 500.0",
+        "swoosh_disk_left_seconds 6000.0",
+    } <= set((await ask.get("/metrics")).text.splitlines())

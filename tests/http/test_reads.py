@@ -89,7 +89,7 @@ class Remembers:
     def __init__(self, project: Project | None) -> None:
         self.project, self.asked = project, list[Mark]()
 
-    def oldest(self) -> int:
+    def oldest(self, project: str) -> int:
         return 1
 
     async def see(self, project: str, upto: Mark, deadline: float) -> PastState | NotKept:

@@ -100,3 +100,31 @@ async def test_states_that_differ_under_equal_records_are_reported() -> None:
     found = await compare(Changed(whole), StoreSide(whole))
     assert found.difference is not None and found.difference.records == (None, None)
     assert found.difference.project == "apollo"
+
+
+class Pruned(StoreSide):
+    """Has removed the first eight records of a project."""
+
+    async def first_seq(self, project: str) -> int:
+        return 9 if project == "apollo" else 1
+
+    async def record(self, project: str, seq: int) -> Record | None:
+        assert seq >= await self.first_seq(project), "a node would refuse this"
+        return await super().record(project, seq)
+
+
+@pytest.mark.parametrize(("first", "expected"), [(3, (9, True)), (10, (10, False)), (20, (20, False))])
+async def test_only_records_that_both_sides_keep_are_compared(first: int, expected: tuple[int, bool]) -> None:
+    wrong = MemoryKeyValue()
+    recorded(wrong)
+    change_from(wrong, "apollo", first)
+    found = await compare(Pruned(recorded(MemoryKeyValue())), StoreSide(Store(wrong)))
+    assert found.difference is not None and (found.difference.seq, found.difference.may_be_earlier) == expected
+
+
+async def test_removed_records_are_no_difference() -> None:
+    whole = recorded(MemoryKeyValue())
+    for seq, not_compared in ((4, ("apollo",)), (12, ())):
+        index = wal.decode(whole.record("apollo", seq) or b"").index
+        behind = StoreSide(recorded(MemoryKeyValue(), index))
+        assert await compare(Pruned(whole), behind) == Compared(index, None, not_compared)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Mapping, Sequence
+from http import HTTPStatus
 from pathlib import Path
 
 import msgspec
@@ -17,6 +18,13 @@ from cluster.chaos.checker.history import Event
 from swoosh.client.transport import HttpTransport
 
 PAGE = 1_000
+
+
+class _Removed(Exception):
+    """The records before ``first_seq`` were removed."""
+
+    def __init__(self, first_seq: int) -> None:
+        self.first_seq = first_seq
 
 
 class Journal:
@@ -69,15 +77,31 @@ def kept(directory: Path) -> dict[str, Dump]:
 async def exported(
     endpoint: str, index: int, only: Sequence[str] | None = None, token: str | None = None
 ) -> dict[str, bytes]:
-    """The WAL of every project, or ``only`` of these, as one node holds it once it has applied ``index``."""
+    """The WAL of every project, or ``only`` of these, as one node holds it once it has applied ``index``. It
+    begins after the records that were removed."""
     transport = HttpTransport(bearer=token)
 
     async def get(path: str) -> bytes:
         headers = {"Accept": "application/x-ndjson, application/json"}
         reply = await transport.request("GET", endpoint + path, headers=headers, body=None, timeout=30)
-        if reply.status != 200:
+        if reply.status == HTTPStatus.GONE:
+            raise _Removed(json.loads(reply.body)["first_seq"])
+        if reply.status != HTTPStatus.OK:
             raise ValueError(f"{endpoint}{path}: HTTP {reply.status}: {reply.body[:300]!r}")
         return reply.body
+
+    async def records_of(project: str) -> bytes:
+        pages, start = list[bytes](), 1
+        while True:
+            try:
+                page = await get(f"/wal?project={project}&from={start}&limit={PAGE}&consistency=local")
+            except _Removed as removed:  # the checker takes a chain that begins late, but none with a hole
+                pages, start = [], removed.first_seq
+                continue
+            if not page:
+                return b"".join(pages)
+            pages.append(page)
+            start += page.count(b"\n")
 
     try:
         projects, after = list[str](), ""
@@ -85,13 +109,6 @@ async def exported(
             listed = json.loads(await get(f"/projects?limit=200&consistency=local&min_index={index}&after={after}"))
             projects += [row["project"] for row in listed["projects"]]
             after = listed["next"]
-        found: dict[str, bytes] = {}
-        for project in (each for each in projects if only is None or each in only):
-            pages = [b""]
-            while pages[-1] or len(pages) == 1:
-                start = sum(page.count(b"\n") for page in pages) + 1
-                pages.append(await get(f"/wal?project={project}&from={start}&limit={PAGE}&consistency=local"))
-            found[project] = b"".join(pages)
-        return found
+        return {project: await records_of(project) for project in projects if only is None or project in only}
     finally:
         await transport.close()

@@ -10,6 +10,7 @@ const STEPS_READ = 64; // also later ones, because a node shows the end of a log
 const BEFORE = 7; // steps that are listed besides the chosen one
 const PATIENCE_MS = 30_000; // the node computes an earlier state anew
 
+let oldest = 1;
 let newest = 0;
 let chosen = null; // the number of a step; null shows the present
 
@@ -17,12 +18,13 @@ export function isPast() {
   return chosen !== null;
 }
 
-/** Lets the slider end at the newest step of the project. */
-export function reachTo(seq) {
-  newest = seq;
+/** Lets the slider reach from the oldest step that the project keeps to its newest. */
+export function reachTo(first, seq) {
+  [oldest, newest] = [first, seq];
   const slider = find("#past input");
+  slider.min = first;
   slider.max = seq;
-  find("#past").hidden = seq < 2;
+  find("#past").hidden = seq <= first;
   if (!isPast()) slider.value = seq;
 }
 
@@ -36,7 +38,8 @@ export function returnToNow() {
 
 /** The project after the chosen step: its state and the steps up to then. Null if another one was chosen since. */
 async function stateAfter(project, seq) {
-  const { records } = await read("wal", { project, from: Math.max(1, seq - BEFORE), limit: STEPS_READ, ...local() });
+  const from = Math.max(oldest, seq - BEFORE);
+  const { records } = await read("wal", { project, from, limit: STEPS_READ, ...local() });
   const { index } = records.find((record) => record.seq === seq);
   const state = await read("state", { project, at: index, ...local() }, PATIENCE_MS);
   return seq === chosen ? { state, steps: records.filter((record) => record.index <= index) } : null;

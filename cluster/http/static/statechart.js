@@ -43,13 +43,13 @@ export function mount(_, { project }) {
 
 async function readProject(project) {
   const here = { project, ...local() };
-  const next = await read("next-steps", here);
+  const next = { first_seq: 1, ...(await read("next-steps", here)) }; // nodes of earlier releases remove nothing
   if (next.seq !== present?.next.seq) forgetNames(); // a new key may have signed
   const [{ projection }, tasks, windows, history, refusals] = await Promise.all([
     read("state", { ...here, projection: "Meta,Lifecycle,Council,Pause,Recovery,Policy" }),
     read("tasks", { ...here, limit: TASKS_SHOWN, each: EACH_SHOWN }),
     read("windows", here),
-    read("wal", { ...here, from: Math.max(1, next.seq - HISTORY + 1) }),
+    read("wal", { ...here, from: Math.max(next.first_seq, next.seq - HISTORY + 1) }),
     read("rejections", { project, limit: REFUSED_READ, everywhere: true }),
     learnNames(),
   ]);
@@ -59,7 +59,8 @@ async function readProject(project) {
 function showPresent(answer) {
   const { next, projection, tasks, windows, history, refusals } = (present = answer);
   find("#statechart").classList.remove("missing");
-  reachTo(next.seq);
+  reachTo(next.first_seq, next.seq);
+  say("#removed-steps", next.first_seq > 1 ? `Steps before number ${next.first_seq} were removed.` : "");
   if (isPast()) return;
   showHead(next, projection);
   showChart(next);

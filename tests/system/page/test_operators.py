@@ -340,3 +340,15 @@ async def test_an_erased_project_says_who_erased_it(page, context):
         await go(page, "/atlas/statechart")
         await shows(page, "#standing", "erased")
         await shows(page, "#last-step", "PROJECT_ERASED, by admin")
+
+
+@pytest.mark.extended
+async def test_the_statechart_shows_a_project_whose_oldest_steps_were_removed(page, context):
+    desk = BoardDesk.with_tasks(1)
+    async with serving(desk, context) as url:
+        await page.goto(f"{url}#/default/statechart")
+        await shows(page, "#history", "TASKS_ADDED")
+        await expect(page.locator("#removed-steps")).to_be_empty()
+        desk.removes("default", 2)
+        await shows(page, "#history", "Steps before number 3 were removed.")
+        await expect(page.locator("#past input")).to_have_attribute("min", "3")
