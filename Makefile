@@ -304,6 +304,10 @@ MINUTES ?= 10
 bench-steady: $(STAMP) ## Run ten minutes at 70 % of the peak load and show what grows, then run five times the peak (MINUTES=)
 	@$(BIN)/python -m chaos steady --minutes $(MINUTES)
 
+.PHONY: bench-retention
+bench-retention: $(STAMP) ## Measure whether a store levels off with a retention period, and what removal costs the callers
+	@$(BIN)/python -m chaos retention
+
 .PHONY: bench-floods
 bench-floods: $(STAMP) ## Measure what a flood from one caller, project or address costs the others, with and without a limit; needs HAProxy (FLOOD= ROUNDS=)
 	@$(BIN)/python -m chaos floods $(if $(FLOOD),--flood $(FLOOD)) $(if $(ROUNDS),--rounds $(ROUNDS))

@@ -23,7 +23,7 @@ import msgspec
 import uvloop
 
 from chaos import member_changes, replay
-from chaos.bench import agents, audit, core, floods, pages, steady, take, throughput, workspaces
+from chaos.bench import agents, audit, core, floods, pages, retention, steady, take, throughput, workspaces
 from chaos.demo import book, dashboards, links
 from chaos.live import beats, failover, faults, fuzz, growth, rehearsal
 from chaos.live.disk import RUN_PREFIX
@@ -40,7 +40,7 @@ from cluster.chaos.programs import Trouble, Unfit
 from cluster.chaos.result import Ending
 
 Options = argparse.Namespace
-MEASURED = ("bench", "floods", "pages", "steady")
+MEASURED = ("bench", "floods", "pages", "retention", "steady")
 """Scenarios whose load generator must use little processor time. They run on uvloop, which the others avoid because it
 fails on child processes that end early. Loaded modules are frozen, or garbage collection would count as latency."""
 
@@ -235,6 +235,13 @@ def _parser() -> argparse.ArgumentParser:
     option = add("steady", lambda o, d: steady.conduct(o.minutes * 60, d), "a load that comes at its own pace")
     option("--minutes", type=float, default=10.0)
     option("--keep", action="store_true", help="keep logs and stores")
+    option = add(
+        "retention", lambda o, d: retention.conduct(o.pairs, o.seconds, o.minutes + 1, d), "what does removal cost?"
+    )
+    option("--pairs", type=at_least_one, default=6, help="pairs of turns without and with removal")
+    option("--seconds", type=positive, default=15.0, help="length of one turn")
+    option("--minutes", type=at_least_one, default=2, help="for how long the live data is watched after that")
+    option("--keep", action="store_true", help="keep logs, stores and the archive")
     option = add(
         "floods", lambda o, d: floods.conduct(o.flood, o.rounds, d), "what one flood costs all other callers"
     )  # fmt: skip

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import shutil
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 
@@ -11,7 +13,10 @@ from chaos.bench.requests import RequestForm, Requests
 from chaos.live import LiveCluster, usage
 from chaos.live.host import Host
 from chaos.live.outside import Haproxy
+from cluster import config
 from cluster.chaos.programs import LOOPBACK
+from cluster.cli.shared import projects_of
+from cluster.storage.snapshots import MANIFEST_NAME
 from swoosh.client import Accepted, Key
 from swoosh.proposal import CLUSTER
 
@@ -31,6 +36,7 @@ class Nodes(Requests):
         read_token: if given, reads need it, and all requests carry it.
         whoosh_token: if given, it may use WHOOSH's routes as a service and for any agent, without a rate limit.
         trusts_proxy: whether the nodes believe `X-Forwarded-For` from this machine, as they should behind HAProxy.
+        sections: further sections of each node's configuration.
     """
 
     def __init__(
@@ -41,6 +47,7 @@ class Nodes(Requests):
         read_token: str = "",
         whoosh_token: str = "",
         trusts_proxy: bool = False,
+        sections: str = "",
     ) -> None:
         self._cluster = cluster = LiveCluster.create(directory, "--windows", "always_open")
         cluster.apart = apart
@@ -52,14 +59,16 @@ class Nodes(Requests):
             cluster.configure('[whoosh]\ntokens = "whoosh-tokens.age"\nrate_per_minute = 0')
         if trusts_proxy:
             self._configure_http(f'trusted_proxies = ["{LOOPBACK}"]')
+        if sections:
+            cluster.configure(sections)
         cluster.start(environment=ENVIRONMENT)
         form = RequestForm.of_sdk(token=read_token)
         super().__init__(cluster.key("operator"), cluster.key("policy"), cluster.cluster_id, form)
 
     def _configure_http(self, line: str) -> None:
         for home in map(self._cluster.home, self._cluster.nodes):
-            config = home / "swoosh.toml"
-            config.write_text(config.read_text().replace("[http]\n", f"[http]\n{line}\n"))
+            file = home / "swoosh.toml"
+            file.write_text(file.read_text().replace("[http]\n", f"[http]\n{line}\n"))
 
     def start_haproxy(self, **variables: str) -> Haproxy:
         """Start HAProxy in front of the nodes, with the shipped configuration. The caller closes it."""
@@ -124,6 +133,38 @@ class Nodes(Requests):
                 if not isinstance(added, Accepted):
                     raise RuntimeError(f"no new key: {added}")
         return keys
+
+    async def set_retention(self, period_ms: int) -> None:
+        """Archive and remove what is older than this period; with 0, keep everything."""
+        inputs = {"period_ms": period_ms, "archive": period_ms > 0, "allow_short": True}
+        async with self._cluster.client("admin") as admin:
+            done = await admin.propose("CLUSTER_RETENTION_SET", inputs=inputs, project=CLUSTER, on_stale="resubmit")
+        if not isinstance(done, Accepted):
+            raise RuntimeError(f"the retention period was not set: {done}")
+
+    async def removed_records(self) -> int:
+        """How many records all projects have lost so far."""
+        async with self._cluster.client() as client:
+            names = [row["project"] async for row in projects_of(client)]
+            pages = [await client.get("/wal", project=name, limit="1", skip_removed="true") for name in names]
+        return sum(page["first_seq"] - 1 for page in pages)
+
+    async def copy_snapshot(self, copy: Path) -> tuple[Path, int]:
+        """Let the first node take a snapshot, and link its files into a new directory. Returns that node's home and
+        process id."""
+        node = self._cluster.running[0]
+        home, applied = self._cluster.home(node), (await self._cluster.report(node))["consensus"]["last_applied"]
+        snapshots = config.load(home / "swoosh.toml").snapshots_path
+        async with self._cluster.client("admin") as admin:
+            await admin.order("snapshot", node, self._cluster.nodes[node])
+
+        async def taken() -> Path | None:
+            complete = (manifest.parent for manifest in snapshots.glob(f"*/{MANIFEST_NAME}"))
+            return next((each for each in complete if each.name.isdecimal() and int(each.name) >= applied), None)
+
+        snapshot = await self._cluster.wait_for("a snapshot", taken, CHECKED_SECONDS)
+        shutil.copytree(snapshot, copy, copy_function=os.link)
+        return home, self._cluster.pid(node)
 
     async def projects(self, count: int) -> list[Project]:
         """Any number of new projects."""

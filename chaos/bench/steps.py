@@ -59,11 +59,15 @@ class Steps(ABC):
         unseen = replace(project, head=GENESIS)
         return await self._submit(connection, unseen, self.policy, self.update(unseen), in_turn=True)
 
-    async def work(self, connection: Connection, project: Project, agent: int) -> int:
-        """An agent puts a task on the board, claims it, reports a commit, and has it judged: one of these at a time."""
+    async def work(self, connection: Connection, project: Project, agent: int, *, merges: bool = False) -> int:
+        """An agent puts a task on the board, claims it, reports a commit, and has it judged: one of these at a time.
+        With ``merges``, the task is then merged, and so finished."""
         remaining = self._remaining.setdefault((project.name, agent), [])
         if not remaining:
             remaining += task_steps(self.operator, project.name, f"t-{next(self.numbers)}", f"agent-{agent}")
+            if merges:
+                task, commit = (remaining[-1][1][name] for name in ("task", "commit"))
+                remaining.append(("TASK_MERGED", {"task": task, "commit": commit, "merged": commit}))
         transition, inputs = remaining[0]
         unseen = replace(project, head=GENESIS)
         proposal = self.proposal(self.operator, unseen, transition, inputs, inputs_hash(inputs))

@@ -17,7 +17,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from msgspec.structs import replace
 
-from chaos.bench import core, floods, load, pace, ratios, steady, throughput
+from chaos.bench import core, floods, load, pace, ratios, retention, steady, throughput
 from chaos.bench.connection import Answer, connected, parse
 from chaos.bench.load import Answered, Cpu, Figures, Unavailable, cpu, figures, measure
 from chaos.bench.restate_service import changed
@@ -340,3 +340,25 @@ def test_the_core_accepts_what_it_is_measured_with(monkeypatch: pytest.MonkeyPat
 def test_work_that_seems_to_take_no_time_is_timed_again(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(host, "time", SimpleNamespace(thread_time=iter([1.0, 1.0, 1.0, 1.5]).__next__))
     assert host._work_seconds(min(os.sched_getaffinity(0))) == 0.5
+
+
+def removal_run(p99_ms=15.0, refused=0, removed=500, stays=0, removed_tasks=9):
+    usual = pace.PacedResult(100.0, (5.0, 10.0, 20.0), (), 0, 30.0, [], 0.0, ())
+    removing = replace(usual, answers_ms=(5.0, p99_ms, 90.0), refused=refused)
+    early = retention.Contents(5_000, 1_000, 3_000_000, 0, 0, 0)
+    late = retention.Contents(15_000, 1_000 + stays, 3_000 * (1_000 + stays), removed_tasks, 70_000_000, 0)
+    return [retention.Pair(usual, removing, removed)], [retention.Sample(each, 0, 0) for each in (early, late)]
+
+
+@pytest.mark.parametrize(
+    ("worse", "said"),
+    [
+        ({"p99_ms": 20.0, "stays": 1_000}, []),
+        ({"p99_ms": 21.0}, ["removal makes the 99th percentile 2.10 times as long; the aim is at most 2"]),
+        ({"refused": 2}, ["2 requests were refused; the aim is none"]),
+        ({"stays": 10_000}, ["100.0% of the new data stayed; the aim is at most 10%"]),
+        ({"removed": 0, "removed_tasks": 0}, ["a turn with removal removed no record", "no task was removed"]),
+    ],
+)
+def test_each_missed_aim_of_retention_is_told(worse: dict[str, Any], said: list[str]) -> None:
+    assert list(retention.missed(*removal_run(**worse))) == said

@@ -21,6 +21,9 @@ FIGURES = (Path(__file__).resolve().parents[2] / "docs" / "benchmarks.md").read_
         (r"^\| own projects, 128 callers +\| SWOOSH +\| +([\d,]+) \|", capacity.MEASURED_RATE),
         (r"^\| one project, 32 callers +\| SWOOSH +\| +([\d,]+) \|", capacity.MEASURED_PROJECT_RATE),
         (r"^\| disk of a node \| .*?(\d+) KiB per transition", capacity.TRANSITION_KIB),
+        (r"^\| a record in the archive \| ([\d,]+) bytes", capacity.ARCHIVED_BYTES),
+        (r"^\| the row of a removed task \| ([\d,]+) bytes", capacity.REMOVED_TASK_BYTES),
+        (r"^\| memory of a removed task \| ([\d,]+) bytes", capacity.REMOVED_TASK_MEMORY_BYTES),
     ],
 )
 def test_the_figures_are_those_of_the_manual(pattern: str, planned: int) -> None:
@@ -48,3 +51,32 @@ def test_it_says_what_no_cluster_can_do() -> None:
     crowded = swoosh("plan-capacity", "--projects", "1", "--agents", "2000", "--every", "1")
     assert "Divide the work into more projects." in crowded.output
     assert plan("--memory", "0.5")["clusters"] == 0
+
+
+def test_a_retention_period_bounds_the_disk() -> None:
+    load = ("--agents", "1000", "--every", "86.4")  # a million steps a day
+    assert plan(*load)["retention"] is None
+    assert "696 GiB a year" in swoosh("plan-capacity", *load).output
+    month, day = (plan(*load, "--retention-days", days, "--steps-per-task", "365")["retention"] for days in ("30", "1"))
+    millions = {name: gib * (1 << 30) / 1e6 for name, gib in month.items()}
+    assert millions == pytest.approx(
+        {
+            "disk_gib": (30 + 25 / 24) * capacity.TRANSITION_KIB * 1024,
+            "removed_tasks_disk_gib_per_year": capacity.REMOVED_TASK_BYTES,
+            "removed_tasks_memory_gib_per_year": capacity.REMOVED_TASK_MEMORY_BYTES,
+            "archive_gib_per_year": 365 * capacity.ARCHIVED_BYTES,
+        },
+        rel=1e-4,
+    )
+    assert day == pytest.approx(month | {"disk_gib": month["disk_gib"] * 1.2 / (30 + 25 / 24)}, rel=1e-4)
+
+
+@pytest.mark.parametrize("days", ["0", "-1", "nan", "inf"])
+def test_a_period_must_be_a_positive_number(days: str) -> None:
+    assert swoosh("plan-capacity", "--retention-days", days).exit_code == 2
+
+
+def test_the_example_of_the_manual_is_what_the_command_says() -> None:
+    page = (Path(__file__).resolve().parents[2] / "docs" / "operations.md").read_text()
+    [(words, shown)] = re.findall(r"```sh\nswoosh (plan-capacity [^\n]*)\n```\n\n```text\n(.*?)```", page, re.DOTALL)
+    assert swoosh(*words.split()).output.split() == shown.split()
