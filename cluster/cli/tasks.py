@@ -22,6 +22,7 @@ from cluster.cli import answers, steering, task_diff, task_logs, verdicts
 from cluster.cli.acting import act
 from cluster.cli.board import ask, ask_with_git, home_here, now_ms, task_argument, users_home, your_key
 from cluster.cli.completion import task_ids
+from cluster.cli.erased import notice_of
 from cluster.cli.shared import (
     PLAN,
     Connection,
@@ -59,6 +60,8 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
         return Excerpt(seen, list(dict.fromkeys([*open_in_order(seen.tasks), *kept])), queue, usage, pools)
 
     seen, names, queue, usage, pools = ask(connection, read)
+    if not seen.tasks and (erased := connection.ask(lambda client: notice_of(client, project))):
+        say(erased)
     if connection.as_json:
         kept = {name: task for name, task in seen.tasks.items() if not task.removed}
         print_json(msgspec.to_builtins({"rules": seen.rules, "tasks": kept, "removed": seen.totals.removed}))

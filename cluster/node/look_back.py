@@ -18,7 +18,7 @@ from typing import Any
 import msgspec
 import structlog
 
-from cluster.integrity.earlier_state import Answer, Continued, Earlier, Key, NotKept, Question, Step
+from cluster.integrity.earlier_state import TOO_OLD, Answer, Continued, Earlier, Key, NotKept, Question, Step
 from cluster.raft.driver import Raft
 from cluster.runtime.clock import Clock, done_by
 from cluster.storage.history import LENGTH_BYTES, History, Mark, frame_of
@@ -62,6 +62,8 @@ class LookBack:
         self, project: str, upto: Mark, deadline: float, *, since: Mark | None = None, steps_max: int = 0
     ) -> PastState | NotKept | Unavailable:
         """Answer a question (see ``Question``) by ``deadline``, in monotonic seconds."""
+        if (since or upto).index < self._store.erased_at:
+            return NotKept(self._erased)
         where = str(self.history.directory.absolute())
         question = Question(where, self._cluster_id, project, upto, since, steps_max, self._earlier)
         work = asyncio.ensure_future(self._in_turn(question))
@@ -75,6 +77,8 @@ class LookBack:
     async def _in_turn(self, question: Question) -> PastState | NotKept:
         async with self._turn:
             answer = await self._ask(question)
+        if answer == NotKept(TOO_OLD) and self._store.erased_at:
+            return NotKept(f"{TOO_OLD}; {self._erased}")
         if isinstance(answer, NotKept):
             return answer
         project = await self._put_together(question.project, answer.rows) if answer.rows else None
@@ -143,11 +147,15 @@ class LookBack:
                 return found
             await self._clock.sleep(0)
 
+    @property
+    def _erased(self) -> str:
+        return f"entry {self._store.erased_at} has erased a project, and with it all earlier states"
+
     def _gone(self, project: Project, answer: Earlier) -> NotKept | None:
         """The refusal for an answer that has something from before an erasure, or from removed records."""
         erased_at, step = self._store.erased_at, next(iter(answer.steps), None)
         if answer.at.index < erased_at or (step and step.index <= erased_at):  # that step's changes show what it erased
-            return NotKept(f"entry {erased_at} has erased a project, and with it all earlier states")
+            return NotKept(self._erased)
         removed = self._store.removed(project.id)
         if removed and (project.seq < removed.seq or (step and step.seq <= removed.seq)):
             return NotKept(f"records 1 to {removed.seq} of {project.id} were removed")
