@@ -66,7 +66,7 @@ def test_a_plan_that_is_moved_or_renumbered_finds_its_removed_tasks(desk):
     desk.merge("t1")
     desk.merge("t2")
     remove_finished(desk.story.solo)
-    assert is_quiet(desk.decide(item("Walrus", id="t1"), item("Heron", id="t2"), file="docs/PLAN.md"))
+    assert is_quiet(desk.decide(item("Walrus", id="t1"), item("Heron", id="t2"), file="plans/PLAN.md"))
     desk.sync(item("Otter", id="t1"), item("Walrus", id="t2"), item("Heron", id="t3"))
     assert [task.title for task in desk.tasks.values() if not task.removed] == ["foreign", "Otter"]
 
