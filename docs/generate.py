@@ -464,6 +464,7 @@ def metrics_page(chart: Chart) -> str:
     sink = dict.fromkeys(("backlog", "oldest_s", "delivered", "failed", *HELD_BY), 0)
     values |= {"role": "leader", "peers_reachable": {"peer": True}, "outboxes": {"bubble": sink}}
     values |= {"providers_well": {"name": True}, "providers_counts": {"name": {"what": 1}}}
+    values |= {"disk_used_bytes": {"records": 1}}
     metrics = Metrics(chart)
     metrics.observe(lambda: Gauges(**values))
     for plugin in plugins.modules():
