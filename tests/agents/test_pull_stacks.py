@@ -3,11 +3,15 @@
 import pytest
 
 from cluster.agents.interfaces import DependenciesUnfit
+from cluster.agents.merging.repository import GitMergeRepository
+from cluster.agents.merging.result import outstanding
+from cluster.agents.merging.revert import Reverter
 from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import Delivery
 from tests.helpers.forge_team import LINES, read, team
 from tests.helpers.merging import sure
+from tests.helpers.worker_world import PROJECT
 
 __all__ = ["team"]
 
@@ -166,6 +170,23 @@ async def test_the_merge_of_the_last_request_finishes_a_chain_whose_tasks_change
     await team.help()
     assert [(x.state, x.merged, x.claims) for x in (await team.tasks()).values()] == [("MERGED", merged, 1)] * 3
     assert [(each.is_open, team.forge.tip(each.branch)) for each in requests] == [(False, None)] * 3
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("name", "other"), [("parser", "docs"), ("docs", "parser")])
+async def test_of_two_tasks_that_one_request_has_brought_each_is_reverted_alone(team, name, other):
+    await plan(team, docs=["parser"])
+    await team.deliver({"parser": "text\n"})
+    await team.merge_at_forge(await team.deliver({"docs": "text\n"}, "docs"), "merge")
+    board, repository = team.board("op"), GitMergeRepository(team.home, team.clock)
+    assert sorted((await outstanding(team.home, *await board.read_with_queue())).tasks) == ["docs", "parser"]
+
+    async def one_by_one(drafts):  # this board takes no batches
+        return [await board.client.propose(each.transition, project=PROJECT, inputs=each.inputs) for each in drafts]
+
+    board.client.batch = one_by_one
+    await Reverter(board, board.client.principal, repository, team.workspaces).revert(name, "", print)
+    assert {name, other} & set(team.files((await team.task(f"revert-{name}")).commit)) == {other}
 
 
 @pytest.mark.extended

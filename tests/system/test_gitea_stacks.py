@@ -109,6 +109,23 @@ def test_six_tasks_get_their_requests_overnight_and_are_merged_in_each_style(mac
     assert "altered" not in ada.sh("swoosh tasks --all")
 
 
+def test_the_merge_of_a_later_request_finishes_the_task_before_it(machine, tmp_path):
+    gitea, runs = shared_gitea(), tmp_path / "runs"
+    atlas = gitea.new_repository(private=True)
+    atlas.commit("ada", "main", "Makefile", "test:\n\t@true\n")
+    ada = machine("ada", work=WORK.format(runs=runs))
+    ada.clone(atlas.remote, atlas.remote_of("ada"))
+    overnight(ada, gitea, {"lexer": [], "parser": ["lexer"]})
+    until("both pull requests", lambda: len(atlas.pulls()) == 2, ada)
+    lexer, parser = (requests(atlas)[name]["number"] for name in ("lexer", "parser"))
+    atlas.call("grace", "PATCH", f"/pulls/{parser}", title="Write the parser")
+    until("the end of the draft", lambda: requests(atlas)["parser"]["mergeable"], ada)
+    atlas.merge("grace", parser, "squash")
+    until("the closing", lambda: requests(atlas)["lexer"]["state"] == "closed", ada)
+    assert (ada.states(), runs.read_text().split()) == ({"lexer": "MERGED", "parser": "MERGED"}, ["lexer", "parser"])
+    assert "already has its change" in atlas.call("ada", "GET", f"/issues/{lexer}/comments")[-1]["body"]
+
+
 @pytest.fixture
 def signing_gitea(tmp_path):
     """A Gitea that knows the key in the file `key`."""

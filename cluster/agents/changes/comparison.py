@@ -23,6 +23,7 @@ from cluster.agents.git.command import GitError
 from cluster.agents.git.dependencies import own_start
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.policy.pull_dependencies import shares_its_merge
 from cluster.agents.policy.target import start_branches
 from cluster.agents.policy.text import SHORT, named_files
 from cluster.agents.policy.unpushed import waiting_text
@@ -212,7 +213,7 @@ class TaskWork:
         commit, merge = self.task.commit, self.task.merged
         parents = (await self._branches.git("rev-parse", f"{merge}^@")).split()
         is_its_merge = len(parents) > 1 and not await self._branches.contains(parents[0], commit)
-        if parents and (is_its_merge or not await self.has(commit)):
+        if parents and ((is_its_merge and not shares_its_merge(self.task)) or not await self.has(commit)):
             return Comparison(Work.MERGED, commit, parents[0], parents[0], merge)
         return await self._against(Work.MERGED, commit, merge)
 

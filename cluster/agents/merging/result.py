@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+
 from cluster.agents.changes.comparison import Comparison, NothingToShow, Work, fetch_content
 from cluster.agents.changes.entries import with_counts
 from cluster.agents.changes.isolated import isolated
@@ -41,9 +43,12 @@ async def outstanding(home: Home, board: Seen, queue: MergeQueue) -> Outstanding
 
 async def _not_pulled(home: Home, board: Seen, change: Comparison) -> list[str]:
     """The tasks that a forge has merged, and that the user's branch lacks."""
-    by_merge = {task.merged: name for name, task in board.tasks.items() if task.state == TaskState.MERGED}
+    by_merge = defaultdict[str, list[str]](list)  # a request may have brought the work of its dependencies
+    for name, task in board.tasks.items():
+        if task.state == TaskState.MERGED:
+            by_merge[task.merged].append(name)
     commits = await Branches(home.git_folder).git("rev-list", "--reverse", f"{change.base}..{change.commit}", "--")
-    return [by_merge[commit] for commit in commits.split() if commit in by_merge]
+    return [name for commit in commits.split() for name in by_merge[commit]]
 
 
 async def own_tip(home: Home, rules: TaskRules) -> str | None:

@@ -18,6 +18,7 @@ from cluster.agents.interfaces import Identity, Refusal
 from cluster.agents.merging.interfaces import Conflict, MergeRepository
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.policy import revert as policy
+from cluster.agents.policy.pull_dependencies import delivered_work, shares_its_merge
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.target import TARGET, Commit, began_on, position_of, start_branches
 from cluster.agents.policy.text import SHORT, named_files
@@ -177,6 +178,9 @@ class Reverter:
     async def _changes(self, name: str, task: BoardTask) -> _Changes | None:
         """Where the work of a task is in the target's history; None if that cannot be told."""
         repository = self._repository
+        if shares_its_merge(task):
+            work = delivered_work(name, task)
+            return _Changes(work.base, work.head) if work.base and await repository.has(work.head) else None
         (merge,) = await repository.history(task.merged, most=1)
         if not merge.parents:
             return None

@@ -65,6 +65,15 @@ def has_closed_request(task: BoardTask) -> bool:
     return bool(task.pull_request and task.pull_request.state == PullState.CLOSED)
 
 
+def shares_its_merge(task: BoardTask) -> bool:
+    """Whether the commit in which a task is merged may have other changes too, because requests were merged out of
+    order, or because its own was never merged. A merge by the queue has a check."""
+    record = task.pull_request
+    if not record or record.commit != task.commit or task.checks:
+        return False
+    return record.state != PullState.MERGED or any(each.commit for each in recorded_dependencies(task))
+
+
 def delivered_work(name: str, task: BoardTask) -> Delivered:
     """What SWOOSH has last put into the pull request of a task that has one."""
     record = task.pull_request
