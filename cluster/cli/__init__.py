@@ -49,7 +49,7 @@ _GROUPS = {
     "Inspect projects, and propose steps": {
         "projects": "inspect",
         "state": "inspect",
-        "log": "inspect",
+        "log": "log",
         "diff": "look_back",
         "bisect": "look_back",
         "explain": "propose",

@@ -1,4 +1,4 @@
-"""``swoosh status``, ``health``, ``state`` and ``log``: read-only reports about a cluster.
+"""``swoosh status``, ``health``, ``projects`` and ``state``: read-only reports about a cluster.
 
 The overall verdict uses the answers of all endpoints, never one node's report about the others.
 """
@@ -9,14 +9,11 @@ import asyncio
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime, timedelta
 from enum import IntEnum
 from typing import Any, NamedTuple
 
 import click
 
-from cluster.agents.policy import history
-from cluster.cli.completion import task_ids
 from cluster.cli.disks import print_disks
 from cluster.cli.erased import erasure_in, sentence_about
 from cluster.cli.shared import (
@@ -31,11 +28,9 @@ from cluster.cli.shared import (
     run,
     say,
     short,
-    signer_end,
 )
 from cluster.runtime.clock import SystemClock
-from swoosh.client import Board, Client, ClientError, Policy, Rejected
-from swoosh.client.client import AT_ONCE
+from swoosh.client import Client, ClientError, Policy, Rejected
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 
 WATCH_SECONDS = 1.0
@@ -432,84 +427,3 @@ def state(connection: Connection, project: str, projection: str, consistency: st
     )
     last = f"{found['state_hash']} at index {found['index']}, {found['hlc_last']}, from {found['node']}"
     connection.show(found, ("REGION", "PHASE", "HASH"), rows, last)
-
-
-@click.command(epilog="Example: swoosh log --task parser --follow")
-@project_option
-@click.option(
-    "--from",
-    "start",
-    type=click.IntRange(min=1),
-    default=1,
-    show_default=True,
-    help="Begin at the transition with this sequence number.",
-)
-@click.option("--follow", is_flag=True, help="Keep printing new transitions until interrupted.")
-@click.option("--task", metavar="ID", shell_complete=task_ids, help="Only the steps about this task.")
-@connected
-def log(connection: Connection, project: str, start: int, follow: bool, task: str | None) -> None:
-    """Show a project's history, with one line for each accepted transition.
-
-    Each has its sequence number, log index and time, and ends with who did what. `swoosh state --at` takes the index or
-    the time, and shows the project after this transition. The JSON output has the whole record, and `signer_name`,
-    `tasks` and `summary`.
-    """
-
-    async def show(client: Client) -> None:
-        if await client.state(project, projection=["HLCLast"]) is None:
-            if not follow:
-                fail(f"there is no project {project}; `swoosh projects` lists them")
-            say(f"There is no project {project} yet; waiting for it.")
-        elif task and not follow and task not in (await Board(client, project).excerpt(task)).shown:
-            fail(f"there is no task {task}; `swoosh tasks --all` lists them")
-        printer = _LogPrinter(Board(client, project), start, task, as_json=connection.as_json)
-        await printer.catch_up()
-        if follow:
-            async for _ in client.watch(project, after=AT_ONCE):
-                await printer.catch_up()
-
-    connection.ask(show)
-
-
-class _LogPrinter:
-    """Prints the records of a project from the sequence number ``start`` on, or only those about ``task``."""
-
-    def __init__(self, board: Board, start: int, task: str | None, *, as_json: bool) -> None:
-        self._board, self._next, self._task, self._as_json = board, start, task, as_json
-        self._names: dict[str, str] = {}
-        self._has_warned = False
-
-    async def catch_up(self) -> None:
-        """Print the records that are new."""
-        async for record in self._board.client.wal(self._board.project, start=self._next, skip_removed=True):
-            if record["seq"] > self._next:
-                say(
-                    f"Records {self._next} to {record['seq'] - 1} were removed from the cluster. If they were "
-                    "archived, --archive shows them."
-                )
-            self._next = record["seq"] + 1
-            if self._task and history.lacks_task(record) and not self._has_warned:
-                self._has_warned = True
-                say("Some steps from before statechart 5 do not name their task, and are left out.")
-            if self._task is None or self._task in history.tasks_of(record):
-                await self._print(record)
-
-    async def _print(self, record: dict[str, Any]) -> None:
-        signer = history.signer_of(record)
-        if signer not in self._names:  # an agent may have been registered since; a node's own steps have no name
-            self._names |= {signer: "", **await self._board.names()}
-        summary = history.describe(record, self._names)
-        if self._as_json:
-            named = {"signer_name": self._names[signer] or None, "tasks": history.tasks_of(record), "summary": summary}
-            print_json(record | named)
-            return
-        columns = (
-            f"{record['seq']:>6} {record['index']:>8} {_time(record['timestamp'])} {record['transition_name']:<36} "
-            f"{short(record['state_post_hash'])} {signer_end(record['signer'])} {record['window_id'] or '-'}"
-        )
-        click.echo(f"{columns} {summary}".rstrip())
-
-
-def _time(stamp_us: int) -> str:
-    """The exact time of a log entry. Its HLC is earlier, and would name the state before it."""
-    return (datetime.fromtimestamp(0, UTC) + timedelta(microseconds=stamp_us)).isoformat(timespec="microseconds")

@@ -265,8 +265,12 @@ async def main(target: Path) -> None:
         }
         (target / f"board-{FORMAT}.json").write_text(json.dumps(answered, indent=1) + "\n")
         with tarfile.open(target / f"board-{FORMAT}.tar.xz", "w:xz") as archive:
-            skip = ("LOG", "node-1.log")
-            archive.add(home, "cluster", filter=lambda each: None if Path(each.name).name.startswith(skip) else each)
+            archive.add(home, "cluster", filter=without_logs)
+
+
+def without_logs(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
+    """A filter for `TarFile.add`. Logs have paths of the machine."""
+    return None if Path(entry.name).name.startswith(("LOG", "node-1.log")) else entry
 
 
 if __name__ == "__main__":

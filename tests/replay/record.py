@@ -5,7 +5,7 @@ file. Entries go to entries.jsonl as {index, term, data} with the entry's bytes 
 wal.jsonl and expected.json.
 
 A project goes around twice under the tide, another is quarantined, paused and closed, and a third has a board. Commands
-and refusals lie between them.
+and refusals lie between them. At the end, the third loses its old records and tasks, and the closed one is erased.
 """
 
 from __future__ import annotations
@@ -15,8 +15,13 @@ import shutil
 import sys
 from pathlib import Path
 
+from msgspec.structs import asdict
+
 from chaos.workload.solo import CHART, Solo, the_chart
 from chaos.workload.steer import drive
+from swoosh import wal
+from swoosh.settings import DAY_MS
+from swoosh.state import RemovedRecords
 from tests.replay import rules
 
 VERSION = Path(__file__).with_name(f"v{the_chart().version}")
@@ -46,6 +51,16 @@ def story() -> Solo:
     solo.propose("TASK_DONE", {"task": "parser", "commit": "1" * 40}, signer="alice")
     solo.propose("TASK_JUDGED", {"task": "parser", "commit": "1" * 40, "verdict": "approve"}, signer="bob")
     solo.propose("TASK_MERGED", {"task": "parser", "commit": "1" * 40, "merged": "2" * 40})
+    solo.propose("CLUSTER_RETENTION_SET", {"period_ms": DAY_MS})
+    solo.tick(DAY_MS)
+    head, last = solo.machine.project("vega"), wal.decode(solo.source.records["vega"][-1])
+    assert head is not None
+    hashes = (head.wal_head, head.dr_head, head.state_hash, head.ledger_digest)
+    solo.propose(
+        "RECORDS_REMOVED", asdict(RemovedRecords(last.seq, last.index, last.timestamp // 1000, last.hlc, *hashes))
+    )
+    solo.propose("TASKS_REMOVED", {"tasks": ["parser"]})
+    solo.propose("PROJECT_ERASED", project="lyra")
     solo.feed(solo.machine.position.index + 1, 1, b"bytes of nobody")
     return solo
 

@@ -123,6 +123,12 @@ def _action(record: Record) -> str:
         case "MERGE_WARNING_RAISED" | "MERGE_WARNING_CLEARED":
             verb = "raised" if step == "MERGE_WARNING_RAISED" else "cleared"
             return f"{verb} the warning {logged['code']}" + (f" for {tasks[0]}" if tasks else "")
+        case "RETENTION_SET" | "CLUSTER_RETENTION_SET":
+            return "changed the retention period"
+        case "RECORDS_REMOVED":
+            return f"{'archived' if logged.get('archived') else 'deleted'} the records up to {logged['seq']}"
+        case "TASKS_REMOVED":
+            return f"{'archived' if logged.get('archived') else 'deleted'} {listed(tasks, _TASKS_NAMED)}"
         case "PROJECT_ERASED":
             return "erased the project"
         case "BUDGETS_SET":

@@ -1,0 +1,142 @@
+"""``swoosh log``: a project's history, from the cluster and from the archive."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+import msgspec
+
+from cluster.agents.policy import history
+from cluster.cli.completion import task_ids
+from cluster.cli.shared import (
+    FOLDER,
+    Connection,
+    connected,
+    fail,
+    in_one_line,
+    print_json,
+    project_option,
+    say,
+    short,
+    signer_end,
+)
+from swoosh.client import Board, Client
+from swoosh.client.client import AT_ONCE
+from swoosh.proposal import CLUSTER
+
+if TYPE_CHECKING:
+    from cluster.storage.archive import Writer
+
+
+@click.command(epilog="Example: swoosh log --task parser --follow")
+@project_option
+@click.option(
+    "--from",
+    "start",
+    type=click.IntRange(min=1),
+    default=1,
+    show_default=True,
+    help="Begin at the transition with this sequence number.",
+)
+@click.option("--follow", is_flag=True, help="Keep printing new transitions until interrupted.")
+@click.option("--task", metavar="ID", shell_complete=task_ids, help="Only the steps about this task.")
+@click.option("--archive", type=FOLDER, help="The folder of the archive. Begin with the records that are there.")
+@connected
+def log(connection: Connection, project: str, start: int, follow: bool, task: str | None, archive: Path | None) -> None:
+    """Show a project's history, with one line for each accepted transition.
+
+    Each has its sequence number, log index and time, and ends with who did what. `swoosh state --at` takes the index or
+    the time, and shows the project after this transition. The JSON output has the whole record, and `signer_name`,
+    `tasks` and `summary`.
+    """
+
+    async def show(client: Client) -> None:
+        if await client.state(project, projection=["HLCLast"]) is None:
+            if not follow:
+                fail(f"there is no project {project}; `swoosh projects` lists them")
+            say(f"There is no project {project} yet; waiting for it.")
+        elif task and not follow and task not in (await Board(client, project).excerpt(task)).shown:
+            fail(f"there is no task {task}; `swoosh tasks --all` lists them")
+        printer = _LogPrinter(Board(client, project), start, task, archive, as_json=connection.as_json)
+        await printer.catch_up()
+        if follow:
+            async for _ in client.watch(project, after=AT_ONCE):
+                await printer.catch_up()
+
+    connection.ask(show)
+
+
+class _LogPrinter:
+    """Prints the records of a project from the sequence number ``start`` on, or only those about ``task``."""
+
+    def __init__(self, board: Board, start: int, task: str | None, archive: Path | None, *, as_json: bool) -> None:
+        self._board, self._next, self._task, self._archive, self._as_json = board, start, task, archive, as_json
+        self._names: dict[str, str] = {}
+        self._has_warned = False
+
+    async def catch_up(self) -> None:
+        """Print the records that are new. The archive is read wherever the cluster has a gap, since more records may
+        leave it meanwhile."""
+        client, project = self._board.client, self._board.project
+        async for record in client.wal(project, start=self._next, skip_removed=True):
+            if self._archive is not None and record["seq"] > self._next:
+                archived = _archived(self._archive, await _writers(client), project, range(self._next, record["seq"]))
+                for each in archived:
+                    await self._take(each)
+            await self._take(record)
+
+    async def _take(self, record: dict[str, Any]) -> None:
+        if record["seq"] > self._next:
+            hint = f"{self._archive} lacks them." if self._archive else "If they were archived, --archive shows them."
+            say(f"Records {self._next} to {record['seq'] - 1} were removed from the cluster. {hint}")
+        self._next = record["seq"] + 1
+        if self._task and history.lacks_task(record) and not self._has_warned:
+            self._has_warned = True
+            say("Some steps from before statechart 5 do not name their task, and are left out.")
+        if self._task is None or self._task in history.tasks_of(record):
+            await self._print(record)
+
+    async def _print(self, record: dict[str, Any]) -> None:
+        signer = history.signer_of(record)
+        if signer not in self._names:  # an agent may have been registered since; a node's own steps have no name
+            self._names |= {signer: "", **await self._board.names()}
+        summary = history.describe(record, self._names)
+        if self._as_json:
+            named = {"signer_name": self._names[signer] or None, "tasks": history.tasks_of(record), "summary": summary}
+            print_json(record | named)
+            return
+        columns = (
+            f"{record['seq']:>6} {record['index']:>8} {_time(record['timestamp'])} {record['transition_name']:<36} "
+            f"{short(record['state_post_hash'])} {signer_end(record['signer'])} {record['window_id'] or '-'}"
+        )
+        click.echo(f"{columns} {summary}".rstrip())
+
+
+def _time(stamp_us: int) -> str:
+    """The exact time of a log entry. Its HLC is earlier, and would name the state before it."""
+    return (datetime.fromtimestamp(0, UTC) + timedelta(microseconds=stamp_us)).isoformat(timespec="microseconds")
+
+
+async def _writers(client: Client) -> list[Writer]:
+    """This cluster and those that it was restored from, the oldest first."""
+    from cluster.storage.archive import Writer
+    from swoosh.restore import RESTORED
+
+    sources = [each["evidence"][0] async for each in client.wal(CLUSTER) if each["transition_name"] == RESTORED]
+    earlier = [Writer(cluster_id, int(index)) for cluster_id, _, index in (each.rpartition("@") for each in sources)]
+    return [*earlier, Writer((await client.health())["cluster_id"])]
+
+
+def _archived(folder: Path, writers: list[Writer], project: str, wanted: range) -> Iterator[dict[str, Any]]:
+    """The archived records with these sequence numbers."""
+    from cluster.storage import archive  # with it comes the store, which takes long to load
+
+    with in_one_line():
+        for each in archive.steps_of(archive.DiskFolder(folder), writers, project, wanted.start):
+            if each.seq not in wanted:
+                return
+            yield msgspec.json.decode(each.step.record)

@@ -1,0 +1,133 @@
+"""Retention as an operator uses it: real nodes, a real folder, and the commands of the guide."""
+
+import json
+
+import pytest
+
+from chaos.live import swoosh
+from swoosh.client import Accepted, Board
+from tests.helpers.terminal import typed
+from tests.system.conftest import create
+
+PROJECT = "atlas"
+SHORT = ("retention", "set", "1s", "--allow-short", "--yes")
+
+
+async def started(cluster, archive, **environment):
+    cluster.configure(f'[archive]\npath = "{archive}"')
+    cluster.start(environment=environment)
+    await cluster.ready()
+    return cluster
+
+
+async def command(cluster, *words, key="admin"):
+    return await typed(*words, *cluster.addressed(key))
+
+
+async def add_finished_tasks(cluster, *names):
+    """Returns the sequence number of the last step."""
+    async with cluster.client("operator") as client:
+        await client.ready(PROJECT)
+        board = Board(client, PROJECT)
+        steps = [await board.add([{"id": name, "title": f"Write {name}"} for name in names])]
+        steps += [await board.drop(name, "not needed") for name in names]
+    assert all(isinstance(step, Accepted) for step in steps), steps
+    return steps[-1].seq
+
+
+async def removed(cluster, seq):
+    """Wait until every task has left, and the records up to this one."""
+
+    async def has_left():
+        async with cluster.client("operator") as client:
+            regions = (await client.state(PROJECT, projection=["Retention", "Tasks"])).projection
+        is_past = regions["Retention"].get("Removed", {"Seq": 0})["Seq"] >= seq
+        return is_past and all(task.get("Removed") for task in regions["Tasks"]["Entries"].values())
+
+    await cluster.wait_for("the removal", has_left)
+
+
+async def logged(cluster, *options):
+    """The sequence numbers that `swoosh log` prints, and what it says besides."""
+    done = await command(cluster, "log", "--project", PROJECT, *options, key="")
+    assert done.exit_code == 0, done.output
+    return [int(line.split()[0]) for line in done.stdout.splitlines()], done.stderr
+
+
+async def assert_whole(cluster, archive, seq):
+    numbers, said = await logged(cluster, "--archive", archive)
+    assert numbers == list(range(1, len(numbers) + 1)) and len(numbers) > seq and not said
+    cluster.stop("node-1")
+    done = swoosh("verify", cluster.home("node-1"), "--archive", archive)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+async def test_old_records_and_tasks_move_to_the_archive_once_that_is_there(found, tmp_path):
+    archive = tmp_path / "archive"
+    cluster = await started(found(nodes=1), archive)
+    await create(cluster, PROJECT)
+    seq = await add_finished_tasks(cluster, "parser", "lexer")
+
+    too_short = await command(cluster, "retention", "set", "1h", "--yes")
+    assert too_short.exit_code == 1 and "--allow-short" in too_short.output
+    assert (await command(cluster, "retention", "set", "3m")).exit_code == 2
+    done = await command(cluster, *SHORT)
+    assert done.exit_code == 0 and "will be moved to the archive" in done.output
+
+    async def is_held():
+        said = (await command(cluster, "status", key="")).output
+        return "nothing is removed from" in said and f"there is no folder {archive}" in said
+
+    await cluster.wait_for("a report of the missing folder", is_held)
+    assert (await logged(cluster))[0][0] == 1
+    archive.mkdir()
+    await removed(cluster, seq)
+
+    numbers, said = await logged(cluster)
+    assert numbers[0] > seq and "--archive" in said
+    shown = json.loads((await command(cluster, "retention", "show", "--project", PROJECT, "-o", "json", key="")).stdout)
+    assert shown["cluster"] == {"PeriodMs": 1_000, "Archive": True}
+    assert "and 2 tasks" in await assert_whole(cluster, archive, seq)
+
+    lost = min(archive.glob(f"*/{PROJECT}/records-*"))
+    lost.unlink()
+    done = swoosh("verify", cluster.home("node-1"), "--archive", archive)
+    assert done.returncode == 1 and "are missing" in done.stdout
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("failpoint", ["retention.archived:1", "retention.archived:2", "retention.removed:1"])
+async def test_the_next_leader_continues_the_archive(found, tmp_path, failpoint):
+    cluster = await started(found(), tmp_path, SWOOSH_FAILPOINT=failpoint)
+    await create(cluster, PROJECT)
+    seq, leader = await add_finished_tasks(cluster, "parser"), await cluster.ready()
+    for node in set(cluster.nodes) - {leader}:  # without the failpoint, and one at a time, so the leader stays
+        cluster.stop(node)
+        cluster.start(node)
+        await cluster.ready()
+    assert (await command(cluster, *SHORT, "--project", PROJECT)).exit_code == 0
+    await cluster.ended(leader)
+    await removed(cluster, seq)
+    cluster.start(leader)
+    await cluster.ready()
+    await assert_whole(cluster, tmp_path, seq)
+
+
+@pytest.mark.extended
+async def test_a_restored_cluster_continues_the_archive_from_its_backup(found, tmp_path):
+    archive, backup = tmp_path / "archive", tmp_path / "backup.tar"
+    archive.mkdir()
+    first = await started(found(nodes=1), archive)
+    await create(first, PROJECT)
+    await command(first, *SHORT)
+    await removed(first, await add_finished_tasks(first, "saved"))
+    assert first.order("snapshot", "save", backup).returncode == 0
+    await removed(first, await add_finished_tasks(first, "lost", "lost-too"))
+    first.stop("node-1")
+
+    restored = await started(found("--from-snapshot", str(backup), nodes=1), archive)
+    restored.keys = first.keys
+    seq = await add_finished_tasks(restored, "new")
+    await removed(restored, seq)
+    assert "and 2 tasks" in await assert_whole(restored, archive, seq)
