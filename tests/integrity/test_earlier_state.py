@@ -185,7 +185,7 @@ def test_a_node_can_tell_all_it_has_before_it_is_refused(tmp_path: Path) -> None
 
 async def test_a_process_that_cannot_be_started_is_the_reason(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     unused: Any = None
-    look_back = LookBack(History(tmp_path), history().genesis, unused, unused, SystemClock())
+    look_back = LookBack(History(tmp_path), history().genesis, create(MemoryKeyValue()), unused, SystemClock())
     monkeypatch.setattr(sys, "executable", str(tmp_path / "replaced"))
     answer = await look_back.see("apollo", Mark(2, LATER), 1e9)
     assert isinstance(answer, NotKept) and "No such file" in answer.reason
