@@ -25,7 +25,7 @@ from tests.helpers.needs import needs
 
 ROOT = Path(__file__).parents[2]
 UV = Path(sys.executable).parent / "uv"
-FIRST_SCREEN, SECOND_TERMINAL, CLUSTER = blocks(ROOT / "README.md", "sh")
+FIRST_SCREEN, CLUSTER, SECOND_TERMINAL = blocks(ROOT / "README.md", "sh")
 INSTALL, UP = FIRST_SCREEN.split("\n", 1)
 TASK = "add-a-version-option"
 DEADLINE = 150.0
