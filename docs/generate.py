@@ -89,7 +89,7 @@ def main() -> None:
 
 def openapi() -> str:
     """docs/openapi.yaml as JSON. Nodes serve this copy, so that they need not parse the YAML."""
-    document = yaml.safe_load((DOCS / "openapi.yaml").read_text(encoding="utf-8"))
+    document = yaml.CSafeLoader((DOCS / "openapi.yaml").read_text(encoding="utf-8")).get_single_data()
     return json.dumps(document, indent=1, ensure_ascii=False) + "\n"
 
 
