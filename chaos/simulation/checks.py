@@ -18,8 +18,9 @@ from chaos.simulation.network import Message
 from chaos.simulation.node import NodeHost, NodeObserver, NodeProcess
 from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.process import Process, Stop
+from chaos.simulation.retention.checks import RetentionChecks
 from chaos.simulation.virtual_time import EPOCH_US
-from cluster.chaos.checker.agreement import check
+from cluster.chaos.checker.agreement import Dump, check
 from cluster.chaos.checker.history import Event
 from cluster.integrity import stored, verify
 from cluster.raft.driver import Role
@@ -53,15 +54,16 @@ class Violation(Exception):
 class Checks(NodeObserver):
     """The checks of one run."""
 
-    def __init__(self, context: Context, hosts: Mapping[str, NodeHost]) -> None:
-        self._context, self._hosts = context, hosts
+    def __init__(self, context: Context, hosts: Mapping[str, NodeHost], systems: OutsideSystems) -> None:
+        self._context, self._hosts, self._systems = context, hosts, systems
+        self.retention = RetentionChecks(context, systems, self.broken)
         self._applied: dict[int, tuple[str, Applied]] = {}
         self._leaders: dict[int, str] = {}
         self._votes: dict[tuple[str, int], str] = {}
         self._terms: dict[str, int] = {}
         self._entries: dict[int, bytes] = {}
         """The log entry at each index that was applied, as it is on disks."""
-        self.on_entry: list[Callable[[NodeProcess, Applied], None]] = []
+        self.on_entry: list[Callable[[NodeProcess, Applied], None]] = [self.retention.on_entry]
         """Called for each entry of the log, with the first node that has applied it."""
         self.violation: Violation | None = None
         self.acknowledged = 0
@@ -193,6 +195,7 @@ class Checks(NodeObserver):
             )
             return
         if outcome.get("duplicate"):
+            self.retention.on_repeated(outcome["project"])
             return  # it was safe when it was first acknowledged; a node that held it may have lost its disk since
         self.acknowledged += 1
         members = self._context.members_at(index)
@@ -216,7 +219,7 @@ class Checks(NodeObserver):
 
     # --- when it is over ----------------------------------------------------------------------------------------------
 
-    def at_the_end(self, history: list[Event], systems: OutsideSystems) -> None:
+    def at_the_end(self, history: list[Event]) -> None:
         """With every fault over, all nodes are equal, and everything that clients were told is true."""
         context = self._context
         hosts = {name: self._hosts[name] for name in context.members}
@@ -231,22 +234,40 @@ class Checks(NodeObserver):
             for other in others:
                 if list(hosts[other].kv.iterate(family)) != rows:
                     self.broken("divergence", f"{first} and {other} hold different rows of {family.value}")
-        chains = {name: _chains(node.store) for name, node in nodes.items()}
-        for violation in check(history, chains, converged=True, doubled=context.plan.http.doubled > 0).violations:
-            self.broken(violation.kind, str(violation))
-        for fault in systems.faults(nodes[first].machine):
+        applied = {index: found for index, (_, found) in self._applied.items()}
+        self.retention.at_the_end(list(hosts.values()), applied, self._entries)
+        self._check_history(history, {name: self._chains(node.store) for name, node in nodes.items()})
+        for fault in self._systems.faults(nodes[first].machine):
             self.broken("effects", fault)
         self._check_boards(nodes[first].machine)
         for host in hosts.values():
             self._verify(host)
 
+    def _chains(self, store: Store) -> dict[str, bytes]:
+        """The records of every project: those that have left, and those that a node holds."""
+        return {
+            project: b"\n".join([*self.retention.removed_records(project), *store.wal(project, 0, 1 << 30)])
+            for project, _ in store.projects()
+        }
+
+    def _check_history(self, history: list[Event], chains: Mapping[str, Dump]) -> None:
+        plan, keys = self._context.plan, self.retention.keys
+        found = check(
+            keys.renamed(history),
+            chains,
+            converged=True,
+            skew_ms_max=plan.max_skew_ms,
+            doubled=plan.http.doubled > 0,
+            keys=keys.names,
+        )
+        for violation in found.violations:
+            self.broken(violation.kind, str(violation))
+
     def _check_boards(self, machine: Machine) -> None:
         """Each board must be what the records of its steps say."""
-        records = [record for index in sorted(self._applied) for record, _ in self._applied[index][1].records]
         for project in filter(None, map(machine.project, machine.project_ids())):
             if isinstance(project.regions, ProjectRegions):
-                own = [record for record in records if record.project == project.id]
-                for fault in board.faults(project.regions.tasks, own):
+                for fault in board.faults(project.regions.tasks, self.retention.records_since_erasure(project.id)):
                     self.broken("board", f"{project.id}: {fault}")
 
     def _verify(self, host: NodeHost) -> None:
@@ -255,11 +276,6 @@ class Checks(NodeObserver):
         for report in (verify.examine(host.kv, chart), verify.examine_replay(host.kv, chart, _base(host))):
             for finding in report.findings:
                 self.broken(f"verify {finding.check}", f"{host.name}: {finding.place}: {finding.reason}")
-
-
-def _chains(store: Store) -> dict[str, bytes]:
-    """The records that a node holds of every project."""
-    return {project: b"\n".join(store.wal(project, 0, 1 << 30)) for project, _ in store.projects()}
 
 
 def _base(host: NodeHost) -> KeyValue | None:

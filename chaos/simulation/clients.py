@@ -10,15 +10,17 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import msgspec
 
 from chaos.simulation import board
 from chaos.simulation.context import Context, node_key
-from chaos.simulation.http_callers import ClientHttp
 from chaos.simulation.node import KEY_SECONDS
 from chaos.simulation.plan import Step
+from chaos.simulation.retention import planted
+from chaos.simulation.retention.old_requests import OldRequests, RecordingHttp
 from chaos.workload.solo import next_chart
 from cluster.chaos.checker.history import Attempt, Event, Read, Verdict
 from cluster.runtime.randomness import SeededEntropy
@@ -39,7 +41,7 @@ ASSETS = ("disk", "vm")
 STEPS_AT_A_TIME = 3
 GIVES_UP = 0.15
 CHECKS_PASS, RESETS = 0.8, 0.4
-_ROLES = {"fact": "provider", "setting": "admin", "activate": "admin", "new_keys": "admin"}
+_ROLES = {"fact": "provider", "setting": "admin", "activate": "admin", "new_keys": "admin", "period": "admin"}
 
 
 class Clients:
@@ -48,6 +50,7 @@ class Clients:
     def __init__(self, context: Context) -> None:
         self._context = context
         self.history: list[Event] = []
+        self.old_requests = OldRequests(context)
         self._clients: dict[str, Client] = {}
         self._sent: list[tuple[str, str, dict[str, Any], str]] = []
         self._heads: dict[str, list[str]] = {}
@@ -66,6 +69,9 @@ class Clients:
             "dry_run": self._dry_run, "read": self._read, "local_read": self._local_read, "fact": self._fact,
             "setting": self._setting, "provision": self._provision, "activate": self._activate,
             "apart": self._apart, "rules": self._rules, "board": self._board, "new_keys": self._new_keys,
+            "period": partial(self._period, step.with_.get("inputs", {})), "plant": self._plant, "erase": self._erase,
+            "old_request": partial(self._old_request, step.with_.get("of", "")), "old_text": self._old_text,
+            "drop_task": self._drop_task,
         }  # fmt: skip
         act = actions.get(step.do)
         if act is None:
@@ -98,7 +104,7 @@ class Clients:
                 policy=RETRIES,
                 clock=context.clock,
                 entropy=SeededEntropy(f"{context.plan.seed}/{who}"),
-                transport=ClientHttp(context, who),
+                transport=RecordingHttp(context, who, self.old_requests),
             )
         return self._clients[who]
 
@@ -207,6 +213,13 @@ class Clients:
             if not isinstance(outcome, Accepted):
                 return
 
+    async def _drop_task(self, client: Client, name: str, project: str) -> None:
+        """Add a task and drop it, which is the shortest way to a finished one."""
+        task = self._key_for(name)
+        added = {"tasks": [{"id": task, "title": "a story"}]}
+        for transition, inputs in ("TASKS_ADDED", added), ("TASK_DROPPED", {"task": task, "reason": "a story"}):
+            await self._told(client, name, project, transition, inputs, self._key_for(name), GENESIS)
+
     async def _activate(self, client: Client, name: str, project: str) -> None:
         """Put the statechart of the next version into force."""
         chart = next_chart()
@@ -236,6 +249,37 @@ class Clients:
                 return
             transition, inputs = step
             await self._told(client, name, project, transition, inputs, self._key_for(name), state.state_hash)
+
+    async def _period(self, inputs: dict[str, Any], client: Client, name: str, project: str) -> None:
+        """Set the retention period of the cluster or of a project."""
+        transition = "CLUSTER_RETENTION_SET" if project == CLUSTER else "RETENTION_SET"
+        await self._told(client, name, project, transition, inputs, self._key_for(name), None)
+
+    async def _plant(self, client: Client, name: str, project: str) -> None:
+        """Put the planted text into a project's brief, keys, tasks and refusals."""
+        text = planted.text_of(project)
+
+        async def propose(transition: str, inputs: dict[str, Any]) -> None:
+            await self._told(client, name, project, transition, inputs, f"{text}-{self._key_for(name)}", GENESIS)
+
+        await propose("PROJECT_CREATED", {"brief": text})
+        await client.ready(project)
+        for _ in range(2):  # the second is refused, since the id is taken
+            await propose("TASKS_ADDED", {"tasks": [{"id": text, "title": text}]})
+
+    async def _erase(self, client: Client, name: str, project: str) -> None:
+        """Close a project, and erase it. That is refused if it could not be closed."""
+        reason = {"reason": planted.text_of(project)}
+        await self._told(client, name, project, "PROJECT_CLOSED", reason, self._key_for(name), None)
+        await self._told(self.client(name, "admin"), name, project, "PROJECT_ERASED", {}, self._key_for(name), None)
+
+    async def _old_request(self, transition: str, client: Client, name: str, project: str) -> None:
+        """Send the bytes of an applied request, for any transition or this one, within its period or after it."""
+        await self.old_requests.send(containing=transition)
+
+    async def _old_text(self, client: Client, name: str, project: str) -> None:
+        """Send the bytes of a request with the planted text, before the erasure or after it."""
+        await self.old_requests.send(containing=planted.text_of(project))
 
     # --- what they are told -------------------------------------------------------------------------------------------
 

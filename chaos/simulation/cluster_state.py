@@ -26,10 +26,11 @@ def are_ready(hosts: Iterable[NodeHost]) -> bool:
 
 
 def are_licensed(hosts: Iterable[NodeHost]) -> bool:
-    """Whether no project is on hold for its license."""
+    """Whether no project is on hold for its license. A closed one needs none."""
     projects = [machine.project(name) for machine in _machines(hosts) for name in machine.project_ids()]
     regions = [project.regions for project in projects if project is not None]
-    return all(each.license.phase == "ACTIVE" for each in regions if isinstance(each, ProjectRegions))
+    in_use = [each for each in regions if isinstance(each, ProjectRegions) and each.lifecycle.phase != "TERMINATED"]
+    return all(each.license.phase == "ACTIVE" for each in in_use)
 
 
 def is_license_seen_to(hosts: Iterable[NodeHost]) -> bool:
@@ -51,6 +52,11 @@ def are_effects_done(hosts: Iterable[NodeHost]) -> bool:
 def are_records_delivered(hosts: Iterable[NodeHost], systems: OutsideSystems) -> bool:
     """Whether every Decision Record has arrived."""
     return all(systems.has_everything(machine) for machine in _machines(hosts))
+
+
+def are_cleaned_up(hosts: Iterable[NodeHost]) -> bool:
+    """Whether every node says that it has removed its older copies after the last erasure that it has applied."""
+    return all(host.process is not None and host.kv.cleaned == host.process.node.store.erased_at for host in hosts)
 
 
 def are_equal(hosts: Iterable[NodeHost]) -> bool:

@@ -11,7 +11,7 @@ from chaos.simulation.chance import Chance
 from chaos.simulation.http import Server
 from chaos.simulation.log import Log
 from chaos.simulation.network import Network
-from chaos.simulation.plan import Http, Plan
+from chaos.simulation.plan import SKEW_MS, Http, Plan
 from chaos.simulation.virtual_time import EPOCH_US, NodeClock, VirtualLoop
 from chaos.workload.solo import next_build, the_chart
 from cluster.cli.init import KEY_ROLES
@@ -79,11 +79,12 @@ def make_context(plan: Plan, loop: VirtualLoop, log: Log) -> Context:
     first = plan.names[: plan.nodes]
     nodes = [Registered(name, node_keys[name].principal, NODE_ROLES) for name in first]
     clients = [Registered(name, key.principal, KEY_ROLES[name]) for name, key in client_keys.items()]
+    skew = {} if plan.max_skew_ms == SKEW_MS else {"max_skew_ms": plan.max_skew_ms}
     genesis = Genesis(
         nonce=f"{plan.seed:0{2 * genesis_document.NONCE_BYTES}x}"[-2 * genesis_document.NONCE_BYTES :],
         nodes=first,
         identities=(*nodes, *clients),
-        settings={"auto_rejoin": True, "license_grace_ms": GRACE_MS},
+        settings={"auto_rejoin": True, "license_grace_ms": GRACE_MS, **skew},
         chart_hash=the_chart().hash,
         insecure=False,
         created_ms=EPOCH_US // 1000,

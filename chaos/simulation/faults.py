@@ -18,8 +18,10 @@ from chaos.simulation.context import Context
 from chaos.simulation.node import SNAPSHOT_SECONDS, NodeHost, NodeProcess
 from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.plan import Step
+from chaos.simulation.process import CURRENT, ProcessEnded
 from chaos.workload.solo import next_build, the_chart
 from cluster.raft.driver import NoQuorum, NotLeader
+from cluster.runtime import exits
 from cluster.storage.kv import Family
 
 CALM_SECONDS = 2.0
@@ -63,6 +65,7 @@ class Faults:
         """End every fault, also those still to come, and start every node."""
         for due in self._due:
             due.cancel()
+        exits.disarm()
         self._network.heal()
         self._systems.mend()
         for host in self._hosts.values():
@@ -92,6 +95,20 @@ class Faults:
         else:
             host.kill()
             self._later(step.seconds, host.start)
+
+    def _do_crash_at(self, failpoint: str, step: Step) -> None:
+        """Crash the next node that reaches a failpoint."""
+
+        def crash() -> None:
+            process = CURRENT.get()
+            if process is not None and process.alive and self._loop.time() >= self._calm_until:
+                self.counts[f"crash at {failpoint}"] += 1
+                self._context.log.keep(process.name, f"crashes at {failpoint}")
+                process.end()
+                self._later(step.seconds, process.machine.start)
+                raise ProcessEnded
+
+        exits.arm(failpoint, 1, crash)
 
     def _do_crash_all(self, _: str, step: Step) -> None:
         for number, host in enumerate(self._hosts.values()):

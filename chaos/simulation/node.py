@@ -217,6 +217,7 @@ class NodeProcess(Process):
             send=OutsideHttp(context, self._ask_outside, self.clock, (self.name, host.starts)).send,
             free_bytes=lambda: 0 if host.nearly_full else 1 << 40,
             check_snapshot=self._check_snapshot,
+            archive=lambda _path, _node: host.systems.archive,
         )
         pace = Pace(
             checkpoint_entries=plan.checkpoint_every,

@@ -1,4 +1,5 @@
-"""The outside systems of a simulated run: a license authority, an effect receiver and a library of Decision Records.
+"""The outside systems of a simulated run: a license authority, an effect receiver, a library of Decision Records, and
+the folder of the archive.
 
 The first two are the programs that users run. Faults of nodes do not touch them. Each can be out of order for a time,
 and the authority can refuse the license. At the end, what the cluster has on record is compared with what these systems
@@ -8,6 +9,7 @@ saw.
 from __future__ import annotations
 
 import asyncio
+import errno
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextvars import Context
@@ -18,7 +20,9 @@ from aiohttp import web as web_server
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from chaos.simulation.http import connect, serve
+from chaos.simulation.process import CURRENT
 from chaos.simulation.virtual_time import VirtualLoop
+from cluster.providers.archive import Archive
 from cluster.providers.bubble import Bubble
 from cluster.providers.environment import Hook
 from cluster.providers.kaching import Terms
@@ -26,6 +30,7 @@ from cluster.providers.system import System
 from cluster.runtime.clock import Clock
 from cluster.security.node_key import NodeKey
 from cluster.standins.kaching import Authority, application
+from cluster.storage.archive import File, MemoryFolder
 from cluster.worker.receive import receiver_app
 from cluster.worker.receiver import Receiver, Request
 from swoosh.hashing import digest_bytes
@@ -37,6 +42,8 @@ SYSTEMS = ("kaching", "environment", "bubble")
 URLS = {system: f"http://{system}.example" for system in SYSTEMS}
 UNITS = 1_000
 TOKEN_LIFE_MS = 6_000
+ARCHIVE_WRITE_SECONDS = 0.05
+ERASED = "PROJECT_ERASED"
 
 
 class Assets:
@@ -63,21 +70,19 @@ class Assets:
 
 
 class Library:
-    """The Decision Records that arrived of each project, in order."""
+    """The Decision Records that arrived of each project, by sequence number. Only an erasure may leave a gap."""
 
     def __init__(self) -> None:
-        self.ids: dict[str, list[str]] = {}
+        self.ids: dict[str, dict[int, str]] = {}
         self.faults: list[str] = []
 
     def take(self, record: dict[str, Any]) -> None:
         project, seq, dr_id = record["project"], record["delivery"]["seq"], record["dr_id"]
-        held = self.ids.setdefault(project, [])
-        if seq > len(held) + 1:
-            self.faults.append(f"record {seq} of {project} came after {len(held)}")
-        elif seq == len(held) + 1:
-            held.append(dr_id)
-        elif held[seq - 1] != dr_id:
-            self.faults.append(f"record {seq} of {project} came as {held[seq - 1]} and as {dr_id}")
+        held = self.ids.setdefault(project, {})
+        if seq > 1 and seq - 1 not in held and record["transition"] != ERASED:
+            self.faults.append(f"record {seq} of {project} came before {seq - 1}")
+        elif held.setdefault(seq, dr_id) != dr_id:
+            self.faults.append(f"record {seq} of {project} came as {held[seq]} and as {dr_id}")
 
     def application(self) -> web_server.Application:
         """Takes one record a request."""
@@ -89,6 +94,16 @@ class Library:
         app = web_server.Application()
         app.router.add_post("/records", post_record)
         return app
+
+
+class SlowFolder(MemoryFolder):
+    """An archive whose writes take time, so that faults, erasures and other periods can come in between."""
+
+    async def write(self, cluster_id: str, file: File) -> None:
+        writer = CURRENT.get()
+        assert writer is not None, "only nodes write"
+        await writer.clock.sleep(ARCHIVE_WRITE_SECONDS)
+        await super().write(cluster_id, file)
 
 
 class Ledger(list[bytes]):
@@ -104,6 +119,7 @@ class OutsideSystems:
         self.authority = Authority(key, LICENSE, SECRET, clock)
         self.license_as_usual()
         self.ledger, self.assets, self.library = Ledger(), Assets(), Library()
+        self.archive = SlowFolder()
         self._ends: dict[str, Callable[[], asyncio.Protocol]] = {}
         self._down: Counter[str] = Counter()
 
@@ -124,25 +140,32 @@ class OutsideSystems:
             Terms(URLS["kaching"], LICENSE, SECRET, self.authority.public_key),
             Hook(URLS["environment"], timeout_ms=2_000, every_ms=2_000),
             Bubble(url=f"{URLS['bubble']}/records"),
+            Archive(path="/archive"),
         )
 
     def has_everything(self, machine: Machine) -> bool:
-        """Whether every record of every project has arrived."""
+        """Whether the last record of every project has arrived."""
         projects = (machine.project(name) for name in machine.project_ids())
-        return all(each is None or len(self.library.ids.get(each.id, ())) == each.seq for each in projects)
+        return all(each is None or max(self.library.ids.get(each.id, ()), default=0) == each.seq for each in projects)
 
     # --- out of order -------------------------------------------------------------------------------------------------
 
     def close(self, system: str) -> None:
-        """Refuse connections to a system until `reopen` was called as often."""
+        """Refuse connections to a system, or writes to the archive, until `reopen` was called as often."""
         self._down[system] += 1
+        self._set_archive_error()
 
     def reopen(self, system: str) -> None:
         self._down[system] = max(0, self._down[system] - 1)
+        self._set_archive_error()
+
+    def _set_archive_error(self) -> None:
+        self.archive.error = OSError(errno.ENOSPC, "No space left on device") if self._down["archive"] else None
 
     def mend(self) -> None:
         """Everything serves, and the license is active."""
         self._down.clear()
+        self._set_archive_error()
         self.license_as_usual()
 
     def license_as_usual(self) -> None:

@@ -17,6 +17,8 @@ import msgspec
 import yaml
 
 from cluster.storage.kv import Family
+from swoosh.proposal import CLUSTER
+from swoosh.settings import SETTINGS
 
 SECONDS = 20.0
 CALLS_A_SECOND = (2.0, 8.0)
@@ -27,6 +29,12 @@ CALLS = {
 """The operations of callers, and their share of all."""
 PROJECTS = 3
 CLIENTS = 4
+SKEW_MS = int(SETTINGS["max_skew_ms"].default)
+PERIODS_MS = (1_000, 2_000, 4_000, 8_000)
+REMOVER_FAILPOINTS = ("retention.archived", "retention.removed")
+CLEANUP_FAILPOINTS = tuple(
+    f"cleanup.{name}" for name in ("waiting", "snapshot", "log", "compacting", "compacted", "files", "replaced")
+)
 
 
 class Http(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -43,7 +51,7 @@ class Step(msgspec.Struct, frozen=True, omit_defaults=True):
     at: float
     do: str
     to: str = ""
-    """The node, the client, or `a>b` for a direction between nodes."""
+    """The node, the client, the failpoint, or `a>b` for a direction between nodes."""
     seconds: float = 0.0
     """How long it lasts, or until it is undone."""
     with_: dict[str, Any] = msgspec.field(default_factory=dict, name="with")
@@ -68,6 +76,8 @@ class Plan(msgspec.Struct, frozen=True, omit_defaults=True):
     """Of the log, behind the newest snapshot."""
     rarer: int = 1
     """Nodes take snapshots and scrub their stores so many times more rarely than a run of seconds needs."""
+    max_skew_ms: int = SKEW_MS
+    """The cluster's setting. Only if it is longer than the period could an old request be applied again."""
     wall_offsets_us: tuple[int, ...] = ()
     steps: tuple[Step, ...] = ()
 
@@ -113,6 +123,12 @@ class Draft:
     def node(self) -> str:
         """A node, or often the node that leads at that moment."""
         return "leader" if self.chance.random() < 0.5 else self.chance.choice(self.names)
+
+    def client(self) -> str:
+        return f"c{self.chance.randrange(CLIENTS)}"
+
+    def project(self) -> str:
+        return f"p{self.chance.randrange(PROJECTS)}"
 
     def lane(self) -> str:
         return ">".join(self.chance.sample(self.names, 2))
@@ -240,7 +256,7 @@ def _new_keys(draft: Draft) -> None:
     """Nodes get new keys while the license lives so long that nobody would ask for another one by the time."""
     at = draft.between(0.0, SECONDS / 2)
     draft.add("license", "kaching", SECONDS, at=at, life_ms=3_600_000)
-    draft.add("new_keys", f"c{draft.chance.randrange(CLIENTS)}", at=at + 5.0, project="")
+    draft.add("new_keys", draft.client(), at=at + 5.0, project="")
 
 
 def _upgrades(draft: Draft) -> None:
@@ -250,7 +266,7 @@ def _upgrades(draft: Draft) -> None:
     for _ in draft.times(0, 1):
         draft.add("downgrade", draft.chance.choice(draft.names), draft.between(0.05, 1.0))
     for _ in draft.times(3, 6):
-        draft.add("activate", f"c{draft.chance.randrange(CLIENTS)}", project="")
+        draft.add("activate", draft.client(), project="")
 
 
 def _restores(draft: Draft) -> None:
@@ -285,6 +301,46 @@ KINDS: dict[str, Callable[[Draft], None]] = {
 }
 
 
+def _periods(draft: Draft) -> None:
+    """The cluster gets a period, and later perhaps another. So do projects, which may also keep everything."""
+    chance = draft.chance
+
+    def set_period(project: str, period_ms: int, at: float | None = None) -> None:
+        inputs = {"period_ms": period_ms, "archive": bool(period_ms) and chance.random() < 0.7, "allow_short": True}
+        draft.add("period", draft.client(), at=at, project=project, inputs=inputs)
+
+    set_period(CLUSTER, chance.choice(PERIODS_MS), at=draft.between(0.0, 1.0))
+    for _ in draft.times(0, 3):
+        set_period(chance.choice([CLUSTER, draft.project(), draft.project()]), chance.choice([0, *PERIODS_MS]))
+    for _ in draft.times(0, 1):
+        draft.add("period", draft.client(), project=draft.project(), inputs={"follow_cluster": True})
+    for kind in chance.choices(["again", "old_request", "drop_task"], [3, 2, 1], k=chance.randint(10, 24)):
+        draft.add(kind, draft.client(), project=draft.project())
+    for _ in draft.times(1, 3):  # no guard would refuse this step a second time
+        at = draft.between(0.0, SECONDS / 2)
+        draft.add("rules", draft.client(), at=at, project=draft.project())
+        draft.add(
+            "old_request", draft.client(), at=at + draft.between(0.0, SECONDS / 2), project="", of="TASKS_CONFIGURED"
+        )
+    for _ in draft.times(0, 2):
+        draft.add("outage", "archive", draft.between(0.5, 6.0))
+    for _ in draft.times(0, 2):
+        draft.add("crash_at", chance.choice(REMOVER_FAILPOINTS), draft.between(0.1, 3.0))
+
+
+def _erasures(draft: Draft) -> None:
+    """Projects get a planted text and some work, and are erased, perhaps twice. Their callers go on after that."""
+    for project in (f"e{number}" for number in draft.times(1, 2)):
+        planted_at = draft.between(0.0, SECONDS / 2)
+        erased_at = draft.between(planted_at + 1.0, SECONDS - 1.0)
+        draft.add("plant", draft.client(), at=planted_at, project=project)
+        draft.add("erase", draft.client(), at=erased_at, project=project)
+        for kind in draft.chance.choices(["plant", "board", "provision", "old_text", "old_text", "erase"], k=5):
+            draft.add(kind, draft.client(), at=draft.between(planted_at, SECONDS), project=project)
+        for _ in draft.times(0, 2):
+            draft.add("crash_at", draft.chance.choice(CLEANUP_FAILPOINTS), draft.between(0.1, 3.0), at=erased_at)
+
+
 def make(seed: int, nodes: int = 3) -> Plan:
     """The plan of a seed."""
     draft = Draft(seed, nodes)
@@ -296,7 +352,7 @@ def make(seed: int, nodes: int = 3) -> Plan:
     lossy = chance.random() < 0.4
     shares = [round(chance.uniform(0.0, 0.15), 3) if lossy else 0.0 for _ in range(3)]
     skewed = chance.random() < 0.3
-    return Plan(
+    plan = Plan(
         seed=seed,
         nodes=nodes,
         latency=chance.choice([(0.0002, 0.002), (0.0005, 0.01), (0.001, 0.05)]),
@@ -306,8 +362,13 @@ def make(seed: int, nodes: int = 3) -> Plan:
         keep_entries=chance.choice([2, 5, 20, 10_000]),
         wall_offsets_us=tuple(chance.randint(-150_000, 150_000) for _ in range(nodes)) if skewed else (),
         heartbeat=chance.choice([0.05, 0.1, 0.15]),
-        steps=tuple(sorted(draft.steps, key=lambda step: step.at)),
     )
+    if chance.random() < 0.75:
+        _periods(draft)
+        plan = msgspec.structs.replace(plan, max_skew_ms=chance.choice([SKEW_MS, 10_000]))
+    if chance.random() < 0.6:
+        _erasures(draft)
+    return msgspec.structs.replace(plan, steps=tuple(sorted(draft.steps, key=lambda step: step.at)))
 
 
 def add_calls(draft: Draft, rate: float, seconds: float) -> None:
@@ -315,5 +376,4 @@ def add_calls(draft: Draft, rate: float, seconds: float) -> None:
     chance, moment = draft.chance, 0.0
     while (moment := moment + chance.expovariate(rate)) < seconds:
         kind = chance.choices(tuple(CALLS), tuple(CALLS.values()))[0]
-        client = f"c{chance.randrange(CLIENTS)}"
-        draft.add(kind, client, at=moment, project=f"p{chance.randrange(PROJECTS)}")
+        draft.add(kind, draft.client(), at=moment, project=draft.project())

@@ -90,9 +90,15 @@ def _become_new(context: Context, held: KeyValue, manifest: Manifest | None) -> 
 
 
 def _missing(restored: Store, applied: list[Applied]) -> Iterator[str]:
-    """Records and keys that the new cluster lacks. Without a key, an operation could happen twice."""
+    """Records and keys that the new cluster lacks, although no step has removed them. Without a key, an operation could
+    happen twice."""
     for entry in applied:
+        for removal in entry.removals:
+            if restored.first_seq(removal.project) <= removal.upto or restored.record(removal.project, removal.upto):
+                yield f"record {removal.upto} of {removal.project} was removed, and is back"
         for record, data in entry.records:
+            if record.seq < restored.first_seq(record.project):
+                continue
             place = f"{record.project} seq {record.seq}, entry {record.index}"
             if restored.record(record.project, record.seq) != data:
                 yield f"the record of {place} is missing or differs"

@@ -1,8 +1,8 @@
 """``run(plan)``: one simulated run, from the start of the cluster to the last check.
 
 First the plan goes on under faults, and the checks watch for broken promises. Then all faults end, and the cluster has
-to recover: elect a leader, make all nodes equal, and accept a new proposal on every project. The run does for a node
-only what an operator would: it starts processes that ended.
+to recover: elect a leader, accept a new proposal on every project, remove what is old or erased, and make all nodes
+equal. The run does for a node only what an operator would: it starts processes that ended.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from chaos.simulation import plan as plans
 from chaos.simulation.checks import Checks, Violation
 from chaos.simulation.clients import Clients
 from chaos.simulation.cluster_state import (
+    are_cleaned_up,
     are_effects_done,
     are_equal,
     are_licensed,
@@ -36,6 +37,7 @@ from chaos.simulation.node import NodeHost
 from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.plan import Http, Plan, Step
 from chaos.simulation.process import ProcessEnded, owned_task, restart_current, stop_current
+from chaos.simulation.retention.old_requests import REFUSED_AS_OLD
 from chaos.simulation.virtual_time import VirtualLoop
 from cluster.chaos.checker.history import tally
 from cluster.raft import pysyncobj_internals
@@ -103,9 +105,9 @@ class Simulation:
         pysyncobj_internals.install(context.clock)
         context.network.on_delivery = self._on_delivery
         self._hosts: dict[str, NodeHost] = {}
-        self._checks = checks(context, self._hosts)
-        self._clients = Clients(context)
         self._systems = systems(loop, context.clock)
+        self._checks = checks(context, self._hosts, self._systems)
+        self._clients = Clients(context)
         for name in plan.names:
             self._hosts[name] = NodeHost(context, self._systems, name, self._checks)
         for name, offset in zip(plan.names, plan.wall_offsets_us, strict=False):
@@ -132,7 +134,7 @@ class Simulation:
             self._is_healed, self._context.losses = True, Http()
             loop.run_until_complete(self._mend())
             self._recover()
-            self._checks.at_the_end(self._clients.history, self._systems)
+            self._checks.at_the_end(self._clients.history)
         except Violation as violation:
             return violation
         return self._checks.violation
@@ -154,6 +156,7 @@ class Simulation:
     def _recover(self) -> None:
         """Wait until the cluster does everything it should. Raises Violation if that takes too long."""
         hosts = [self._hosts[name] for name in self._context.members]
+        healed_ms = self._context.clock.wall_us() // 1000
         is_whole = not any(host.damaged or host.disk_failed for host in hosts)
         patience = PROMPT_SECONDS if is_whole else RECOVERY_SECONDS
         self._until(lambda: are_ready(hosts), patience, "not ready")
@@ -167,7 +170,9 @@ class Simulation:
         self._until(lambda: are_licensed(hosts), 2 * RECOVERY_SECONDS, "no license")
         self._until(lambda: are_effects_done(hosts), 2 * RECOVERY_SECONDS, "an effect in flight")
         self._until(lambda: are_records_delivered(hosts, self._systems), 2 * RECOVERY_SECONDS, "undelivered records")
+        self._until(lambda: not self._checks.retention.is_anything_overdue(healed_ms), RECOVERY_SECONDS, "old records")
         self._until(lambda: are_equal(hosts), RECOVERY_SECONDS, "not equal")
+        self._until(lambda: are_equal(hosts) and are_cleaned_up(hosts), RECOVERY_SECONDS, "no cleanup after an erasure")
 
     def _move_leadership(self) -> None:
         """Have a leader hand over while it waits for its disk, as busy ones do. Raises Violation if it does not."""
@@ -228,6 +233,8 @@ class Simulation:
     def result(self, violation: Violation | None, took: float) -> Result:
         """The result of a run that ended."""
         plan, faults = self._context.plan, self._faults.counts + Counter(install=self._checks.installs)
+        told = tally(self._clients.history) + self._checks.retention.counts
+        told += Counter({REFUSED_AS_OLD: self._clients.old_requests.refused_as_old})
         return Result(
             seed=plan.seed,
             nodes=plan.nodes,
@@ -239,7 +246,7 @@ class Simulation:
             transitions=self._checks.transitions,
             leaderships=self._checks.leaderships,
             faults=dict(sorted(faults.items())),
-            told=dict(sorted(tally(self._clients.history).items())),
+            told=dict(sorted(told.items())),
             trace=self._log.digest(),
             events=self._log.lines() if violation is not None else (),
         )
@@ -252,6 +259,7 @@ class Simulation:
         for host in self._hosts.values():
             host.kill()
         self._loop.run_until_complete(asyncio.sleep(0.0))
+        exits.disarm()
         exits.set_stop(None)
         exits.set_restart(None)
         self._log.release()

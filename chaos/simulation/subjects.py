@@ -18,6 +18,9 @@ from chaos.simulation.agents.steering_checks import RESUMED, STOPPED_BY_BUDGET
 from chaos.simulation.members import mutants as member_mutants
 from chaos.simulation.members import plan as member_plan
 from chaos.simulation.members import run as member_run
+from chaos.simulation.retention import checks as retention_checks
+from chaos.simulation.retention import mutants as retention_mutants
+from chaos.simulation.retention.old_requests import REFUSED_AS_OLD
 
 
 class Subject(NamedTuple):
@@ -34,7 +37,8 @@ class Subject(NamedTuple):
     expected: tuple[str, ...] = ()
 
 
-NODES = Subject("", "", plan.make, run.run, mutants.MUTANTS)
+_OF_NODES = (*retention_checks.EXPECTED, REFUSED_AS_OLD)
+NODES = Subject("", "", plan.make, run.run, mutants.MUTANTS | retention_mutants.MUTANTS, _OF_NODES)
 _OF_AGENTS = (
     *(BATCH, BISECTION, STOPPED_BY_BUDGET, RESUMED, HANDED_OVER, STOPPED_BY_SYNC, PLAN_ADDED, CORRECTED),
     *(REBUILT, TAKEN, ANSWERED),

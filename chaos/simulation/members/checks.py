@@ -8,6 +8,7 @@ from chaos.simulation.checks import Checks
 from chaos.simulation.context import Context
 from chaos.simulation.network import Message
 from chaos.simulation.node import NodeHost, NodeProcess
+from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.process import Process
 from cluster.raft.driver import Role
 from cluster.storage import layout
@@ -19,8 +20,8 @@ from swoosh.regions.members import CANCELLED, SEALED
 class MemberChecks(Checks):
     """The checks of a run in which members change."""
 
-    def __init__(self, context: Context, hosts: Mapping[str, NodeHost]) -> None:
-        super().__init__(context, hosts)
+    def __init__(self, context: Context, hosts: Mapping[str, NodeHost], systems: OutsideSystems) -> None:
+        super().__init__(context, hosts, systems)
         self._epochs_of_terms: dict[int, int] = {}
         self._epoch, self._seal_term, self._is_sealed = 1, 0, False
         self.on_entry.append(self._check_entry)

@@ -96,6 +96,7 @@ def check(
     skew_ms_max: int = SKEW_MS_MAX,
     unrecorded: frozenset[str] = frozenset(),
     doubled: bool = False,
+    keys: Mapping[str, Mapping[int, str]] | None = None,
 ) -> Findings:
     """Compare what callers saw with what the nodes hold.
 
@@ -105,6 +106,8 @@ def check(
         skew_ms_max: how far an HLC may be ahead of the leader's stamp; the replicated setting of the run.
         unrecorded: transitions proposed by callers that keep no history; everything but who asked is checked.
         doubled: the network may deliver a request twice, the second time later.
+        keys: by project and sequence number, the name that a record's key has in the history, if that is another. A
+            key that is used again after its retention period needs a new name.
     """
     conditions = Conditions(converged, skew_ms_max, unrecorded, doubled)
     by_project: dict[str, list[Event]] = {project: [] for dump in dumps.values() for project in dump}
@@ -114,7 +117,7 @@ def check(
     counts: Counter[str] = Counter()
     for name, events in by_project.items():
         copies = {node: dump.get(name, b"").splitlines() for node, dump in dumps.items()}
-        project = Project(name, events, copies, conditions)
+        project = Project(name, events, copies, conditions, (keys or {}).get(name))
         violations += islice(_violations(project), VIOLATIONS_MAX)
         counts.update(_counts(project))
     return Findings(violations[:VIOLATIONS_MAX], counts)

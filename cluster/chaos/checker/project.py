@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from math import inf
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from cluster.chaos.checker.chain import Copies, merge, whole_copies
 from cluster.chaos.checker.history import Attempt, Event, Intent, Read, Verdict
@@ -43,15 +45,25 @@ class Project:
 
     Attributes:
         whole, broken: the copies without a gap, and what is wrong with the others; by node.
-        chain: the whole copies, merged.
+        chain: the whole copies, merged, with the names from ``keys`` in place of their own keys.
         held: its records by idempotency key.
         accepted: the attempts that were acknowledged.
     """
 
-    def __init__(self, name: str, events: Sequence[Event], copies: Copies, conditions: Conditions) -> None:
+    def __init__(
+        self,
+        name: str,
+        events: Sequence[Event],
+        copies: Copies,
+        conditions: Conditions,
+        keys: Mapping[int, str] | None = None,
+    ) -> None:
         self.name, self.events, self.conditions = name, events, conditions
         self.whole, self.broken = whole_copies(copies)
         self.chain = merge(list(self.whole.values()))
+        if keys:
+            renamed = [replace(record, idem_key=keys.get(record.seq, record.idem_key)) for record in self.chain.records]
+            self.chain = self.chain._replace(records=renamed)
         self.held = {record.idem_key: record for record in self.chain.records}
         self.attempts = [event for event in events if isinstance(event, Attempt)]
         self.accepted = [attempt for attempt in self.attempts if attempt.verdict is Verdict.ACCEPTED]

@@ -1,0 +1,245 @@
+"""What must hold when records and tasks leave the nodes, and when a project is erased.
+
+Each record is collected when the first node applies it, so the other checks still see the whole history. The period in
+force and what has left are worked out from those records, not from the state that the nodes have computed.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any
+
+from chaos.simulation.context import Context
+from chaos.simulation.node import NodeHost, NodeProcess
+from chaos.simulation.outside_systems import ERASED, OutsideSystems
+from chaos.simulation.retention import planted
+from chaos.simulation.retention.keys import KeyUses
+from cluster.integrity import stored
+from cluster.integrity.archive_check import ArchiveCheck
+from cluster.storage import archive, layout
+from cluster.storage.history import Entry
+from cluster.storage.kv import Batch, Family, KeyValue, MemoryKeyValue
+from cluster.storage.store import Store
+from swoosh import entry as log_entry
+from swoosh.entry import NOTES, BatchItem
+from swoosh.machine import Applied
+from swoosh.outcome import Accepted
+from swoosh.proposal import CLUSTER
+from swoosh.retention import KEEP_EVERYTHING
+from swoosh.state import RetentionPolicy
+from swoosh.wal import WalRecord
+
+REMOVED_RECORDS, ARCHIVED_RECORDS, REMOVED_TASKS = "removed records", "archived records", "removed tasks"
+ERASED_TEXTS = "erased projects in which the planted text was found before"
+REPEATED, USED_AGAIN = "retries within a period", "keys used again after their period"
+REPLAYED = "replays from a snapshot across a removal"
+EXPECTED = (REMOVED_RECORDS, ARCHIVED_RECORDS, REMOVED_TASKS, ERASED_TEXTS, REPEATED, USED_AGAIN, REPLAYED)
+_FINISHING = frozenset({"TASK_MERGED", "TASK_DROPPED", "TASK_REOPENED", "TARGET_RESET"})
+"""The steps of simulated callers after which a task may be finished."""
+
+
+class RetentionChecks:
+    """The checks of one run. ``counts`` says how often each of the `EXPECTED` things has happened."""
+
+    def __init__(self, context: Context, systems: OutsideSystems, broken: Callable[[str, str], None]) -> None:
+        self._context, self._systems, self._broken = context, systems, broken
+        self.counts: Counter[str] = Counter()
+        self.keys = KeyUses()
+        self._records: defaultdict[str, list[tuple[WalRecord, bytes]]] = defaultdict(list)
+        self._removed: Counter[str] = Counter()
+        """How many records of each project have left."""
+        self._kept_keys: dict[tuple[str, str], WalRecord] = {}
+        self._policies: dict[str, RetentionPolicy] = {}
+        self._finished_ms: dict[tuple[str, str], int] = {}
+        self._erased: set[str] = set()
+        self._snapshots: dict[int, KeyValue] = {}
+        """Snapshots that were the newest of their node when something was removed."""
+
+    def removed_records(self, project: str) -> list[bytes]:
+        """The records that have left the nodes."""
+        return [data for _, data in self._records[project][: self._removed[project]]]
+
+    def records_since_erasure(self, project: str) -> list[WalRecord]:
+        """The records that a project's state rests on, removed or not."""
+        records = [record for record, _ in self._records[project]]
+        return records[max((record.seq for record in records if record.transition_name == ERASED), default=0) :]
+
+    def is_anything_overdue(self, now_ms: int) -> bool:
+        """Whether a record is kept whose period was over at that time. An idle project keeps its last removals."""
+        return any(
+            record.transition_name != "RECORDS_REMOVED" and _stamp_ms(record) + 2 * period_ms <= now_ms
+            for project, records in self._records.items()
+            if project not in self._erased and (period_ms := self._policy(project).period_ms)
+            for record, _ in records[self._removed[project] :]
+        )
+
+    def _policy(self, project: str) -> RetentionPolicy:
+        if project == CLUSTER:
+            return KEEP_EVERYTHING
+        return self._policies.get(project, self._policies.get(CLUSTER, KEEP_EVERYTHING))
+
+    # --- while it runs ------------------------------------------------------------------------------------------------
+
+    def on_entry(self, process: NodeProcess, applied: Applied) -> None:
+        """Check an entry that no node had applied before."""
+        for record, data in applied.records:
+            self._add(record, data)
+            self._follow(process.host, record)
+        host = process.host
+        if applied.removals and not host.damaged and (manifests := host.shelf.manifests()):
+            index = manifests[-1].last_applied_index
+            self._snapshots.setdefault(index, host.shelf.taken(index))
+
+    def on_repeated(self, project: str) -> None:
+        """A retry was answered with the outcome of its first attempt."""
+        self.counts[REPEATED] += bool(self._policy(project).period_ms)
+
+    def _add(self, record: WalRecord, data: bytes) -> None:
+        self._records[record.project].append((record, data))
+        self.keys.use(record)
+        self.counts[USED_AGAIN] += self.keys.names[record.project][record.seq] != record.idem_key
+        earlier = self._kept_keys.setdefault((record.project, record.idem_key), record)
+        if earlier is not record:
+            self._broken("applied twice", f"{_place(record)} has the key of record {earlier.seq}, which is kept")
+
+    def _follow(self, host: NodeHost, record: WalRecord) -> None:
+        project = record.project
+        inputs: Any = record.logged_inputs or {}
+        match record.transition_name:
+            case "RETENTION_SET" if inputs.get("follow_cluster"):
+                self._policies.pop(project, None)
+            case "RETENTION_SET" | "CLUSTER_RETENTION_SET":
+                self._policies[project] = RetentionPolicy(inputs.get("period_ms", 0), inputs.get("archive", False))
+            case "RECORDS_REMOVED":
+                self._check_records(record, self._records[project][self._removed[project] : inputs["seq"]])
+                self._forget(project, inputs["seq"])
+            case "TASKS_REMOVED":
+                self._check_tasks(record, inputs["tasks"])
+            case "PROJECT_ERASED":
+                self.counts[ERASED_TEXTS] += project not in self._erased and any(planted.places(host, project))
+                self._erased.add(project)
+                self._forget(project, record.seq - 1)
+            case name if name in _FINISHING:
+                tasks = [inputs["task"]] if "task" in inputs else inputs.get("tasks", ())
+                self._finished_ms.update({(project, task): _stamp_ms(record) for task in tasks})
+            case _:
+                pass
+
+    def _forget(self, project: str, upto: int) -> None:
+        for record, _ in self._records[project][self._removed[project] : upto]:
+            self.keys.forget(record, self._context.loop.time())
+            self._kept_keys.pop((project, record.idem_key), None)
+        self._removed[project] = upto
+
+    def _check_records(self, step: WalRecord, leaving: Sequence[tuple[WalRecord, bytes]]) -> None:
+        project, archived = step.project, dict[int, bytes]()
+        if needs_archive := self._policy(project).archive:
+            writers = [archive.Writer(self._context.cluster_id)]
+            found = archive.steps_of(self._systems.archive, writers, project, self._removed[project] + 1)
+            archived = {each.seq: each.step.record for each in found}
+        for record, data in leaving:
+            self._check_age(step, _place(record), _stamp_ms(record))
+            if needs_archive and archived.get(record.seq) != data:
+                self._broken("removed before archived", f"the archive lacks {_place(record)}")
+            if record.seq not in self._systems.library.ids.get(project, ()):
+                self._broken("removed before delivered", f"the sink lacks {_place(record)}")
+        self.counts.update({REMOVED_RECORDS: len(leaving), ARCHIVED_RECORDS: len(leaving) * needs_archive})
+
+    def _check_tasks(self, step: WalRecord, names: Sequence[str]) -> None:
+        project, folder = step.project, self._systems.archive
+        files = archive.task_files(folder, self._context.cluster_id, project)
+        archived = {name for _, path in files for name in archive.tasks_in(folder, path)}
+        for name in names:
+            self._check_age(step, f"task {name} of {project}", self._finished_ms.get((project, name), _stamp_ms(step)))
+            if self._policy(project).archive and name not in archived:
+                self._broken("removed before archived", f"the archive lacks task {name} of {project}")
+        self.counts[REMOVED_TASKS] += len(names)
+
+    def _check_age(self, step: WalRecord, what: str, since_ms: int) -> None:
+        period_ms, age_ms = self._policy(step.project).period_ms, _stamp_ms(step) - since_ms
+        if not period_ms or age_ms < period_ms:
+            self._broken("removed early", f"{what} left after {age_ms} ms; the period is {period_ms or 'for ever'}")
+
+    # --- when it is over ----------------------------------------------------------------------------------------------
+
+    def at_the_end(self, hosts: Sequence[NodeHost], applied: Mapping[int, Applied], rows: Mapping[int, bytes]) -> None:
+        """``hosts`` are the members, ``applied`` has what each entry has changed, and ``rows`` its row in the log."""
+        found = stored.subject(hosts[0].kv, self._context.chart)
+        for fault in self._wrong_rows(found.store):
+            self._broken("removed otherwise", f"{hosts[0].name}: {fault}")
+        for host in hosts:
+            for project in sorted(self._erased):
+                for place in planted.places(host, project):
+                    self._broken("not erased", f"{host.name} has the text of {project} in {place}")
+        if self._removed:
+            entries = _entries(rows)
+            self._check_bytes(entries, applied)
+            self._check_replay(found, entries)
+            self._check_archive(found)
+
+    def _wrong_rows(self, store: Store) -> Iterator[str]:
+        """A store has exactly the records and keys that no step has removed, and so all those of ``@cluster``."""
+        for project, records in self._records.items():
+            for record, data in records:
+                is_kept, keeper = record.seq > self._removed[project], self._kept_keys.get((project, record.idem_key))
+                if store.record(project, record.seq) != (data if is_kept else None):
+                    yield f"{_place(record)} is {'missing or differs' if is_kept else 'still there'}"
+                if (store.decision_at(project, record.seq) is not None) != is_kept:
+                    yield f"the Decision Record of {_place(record)} is {'missing' if is_kept else 'still there'}"
+                key = store.ledger(project, record.idem_key)
+                if (key and key.seq) != (keeper and keeper.seq):
+                    yield f"the key of {_place(record)} is {'missing or differs' if keeper else 'still there'}"
+
+    def _check_bytes(self, entries: Sequence[Entry], applied: Mapping[int, Applied]) -> None:
+        """No signed proposal is applied twice, however late it arrives again."""
+        first: dict[bytes, int] = {}
+        for index, _, data in entries:
+            if data is None or not applied[index].records:
+                continue
+            items = [item for item in log_entry.decode(data).items if not isinstance(item, NOTES)]
+            sent = [each.sent for item in items for each in (item.proposals if isinstance(item, BatchItem) else [item])]
+            for proposal, outcome in zip(sent, applied[index].outcomes, strict=True):
+                is_new = isinstance(outcome, Accepted) and not outcome.duplicate
+                if is_new and first.setdefault(proposal, index) != index:
+                    self._broken("old bytes applied again", f"at {first[proposal]} and at {index}: {proposal!r:.300}")
+
+    def _check_replay(self, found: stored.Subject, entries: Sequence[Entry]) -> None:
+        """Replay from a snapshot that the nodes may have deleted since, along with the log after it."""
+        if not self._snapshots:
+            return
+        base = self._context.chance.pick(sorted(self._snapshots), "replay")
+        replay = found.replay(Store(self._snapshots[base]))
+        for entry in entries:
+            if entry[0] > base:
+                replay.apply(*entry)
+        if (replayed := replay.machine.cluster_hash) != (held := found.machine().cluster_hash):
+            self._broken("replay differs", f"from snapshot {base} it gives {replayed}, but the nodes have {held}")
+        self.counts[REPLAYED] += 1
+
+    def _check_archive(self, found: stored.Subject) -> None:
+        """As `swoosh verify --archive` does. Each removal was checked against the archive when it happened."""
+        check = ArchiveCheck(found, self._systems.archive)
+        check.run()
+        for finding in check.findings:
+            self._broken("verify archive", f"{finding.place}: {finding.reason}")
+        is_all_archived = self.counts[ARCHIVED_RECORDS] == self.counts[REMOVED_RECORDS]
+        removed = sum(count for project, count in self._removed.items() if project not in self._erased)
+        if is_all_archived and check.records != removed:
+            self._broken("verify archive", f"it shows {check.records} of {removed} records: {check.unchecked}")
+
+
+def _entries(rows: Mapping[int, bytes]) -> list[Entry]:
+    log, batch = MemoryKeyValue(), Batch()
+    for index, row in rows.items():
+        batch.put(Family.LOG, layout.number(index), row)
+    log.write(batch, sync=True)
+    return list(stored.log(log, min(rows), max(rows)))
+
+
+def _stamp_ms(record: WalRecord) -> int:
+    return record.timestamp // 1000
+
+
+def _place(record: WalRecord) -> str:
+    return f"record {record.seq} of {record.project}"

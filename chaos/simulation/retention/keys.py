@@ -1,0 +1,65 @@
+"""Gives each use of an idempotency key a name of its own, so that the history checker can judge a run with retention.
+
+A key is forgotten when its record is removed, and a request with it is then a new one. So "c1-7" becomes "c1-7 (2)"
+from that moment on. A key whose record is kept has one name, and is checked as strictly as in any other run.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+
+from msgspec.structs import replace
+
+from cluster.chaos.checker.history import Attempt, Event, Read, Verdict
+from cluster.chaos.checker.project import shown_state
+from swoosh.wal import WalRecord
+
+
+class KeyUses:
+    """The uses of all keys in a run. ``names`` has the name of each record's key, by project and sequence number."""
+
+    def __init__(self) -> None:
+        self.names: defaultdict[str, dict[int, str]] = defaultdict(dict)
+        self._forgotten_at: dict[tuple[str, str], list[float]] = {}
+
+    def use(self, record: WalRecord) -> None:
+        """Note a new record."""
+        earlier = self._forgotten_at.get((record.project, record.idem_key), ())
+        self.names[record.project][record.seq] = _name(record.idem_key, len(earlier))
+
+    def forget(self, record: WalRecord, now: float) -> None:
+        """Note that a record was removed."""
+        self._forgotten_at.setdefault((record.project, record.idem_key), []).append(now)
+
+    def renamed(self, history: Iterable[Event]) -> Iterator[Event]:
+        """The history under these names."""
+        for event in history:
+            if isinstance(event, Attempt) and (event.project, event.key) in self._forgotten_at:
+                yield from self._by_use(event, self._forgotten_at[event.project, event.key])
+            else:
+                yield event
+
+    def _by_use(self, call: Attempt, forgotten_at: list[float]) -> Iterator[Event]:
+        """The answer to a call is about one use of its key. A copy of its request may be applied in any other that had
+        not ended when the call began."""
+        possible = [_name(call.key, use) for use in range(bisect_left(forgotten_at, call.start), len(forgotten_at) + 1)]
+        answered = None
+        if call.verdict is Verdict.ACCEPTED:
+            told = self.names[call.project].get(call.seq, "")
+            answered = told if told == call.key or told.startswith(f"{call.key} (") else possible[0]
+        elif bisect_left(forgotten_at, call.start) == bisect_left(forgotten_at, call.end):
+            answered = possible[0]
+        elif state := shown_state(call):
+            yield Read(call.project, call.node, call.start, call.end, state)
+        if answered is not None:
+            yield replace(call, key=answered)
+        unknown = Attempt(
+            call.project, call.key, call.transition, call.inputs_hash, call.node, call.start, call.end, Verdict.UNKNOWN
+        )
+        yield from (replace(unknown, key=name) for name in possible if name != answered)
+
+
+def _name(key: str, earlier_uses: int) -> str:
+    return f"{key} ({earlier_uses + 1})" if earlier_uses else key

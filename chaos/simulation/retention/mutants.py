@@ -1,0 +1,140 @@
+"""Bugs in retention and erasure, planted on purpose. chaos/simulation/mutants.py says how they are used."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec.structs import replace
+
+from chaos.simulation.mutants import Mutant, wrap
+from chaos.simulation.process import CURRENT
+from cluster.integrity.stored import Replay
+from cluster.node.cleanup import Cleanup
+from cluster.providers.remover import Remover
+from cluster.storage.store import Store
+from swoosh import catalog, limits, reducer, retention
+from swoosh.hlc import ZERO
+
+
+def _is_odd_node() -> bool:
+    process = CURRENT.get()
+    return process is not None and process.name == "n1"
+
+
+def _remove_less_on_one_node() -> None:
+    def make(original: Any) -> Any:
+        def remove(self: Any, batch: Any, removal: Any, applied: Any) -> None:
+            original(self, batch, removal._replace(upto=removal.upto - _is_odd_node()), applied)
+
+        return remove
+
+    wrap(Store, "_remove", make)
+
+
+def _erase_less_on_one_node() -> None:
+    original = catalog.EFFECTS["erase_project"]
+    catalog.EFFECTS["erase_project"] = lambda c: {**original(c), **({"meta": c.regions.meta} if _is_odd_node() else {})}
+
+
+def _replay_without_the_period() -> None:
+    def make(original: Any) -> Any:
+        def apply(self: Any, *entry: Any) -> Any:
+            policy_of, retention.policy_of = retention.policy_of, lambda cluster, regions: retention.KEEP_EVERYTHING
+            try:
+                return original(self, *entry)
+            finally:
+                retention.policy_of = policy_of
+
+        return apply
+
+    wrap(Replay, "apply", make)
+
+
+def _forget_all_keys_with_a_removal() -> None:
+    reducer._still_counts = lambda entry, project, registry: retention.removed_of(project.regions) is None
+
+
+def _take_old_bytes() -> None:
+    original = catalog.EFFECTS["remove_records"]
+
+    def remove_records(c: Any) -> Any:
+        kept = original(c)["retention"]
+        return {"retention": replace(kept, removed=replace(kept.removed, hlc=str(ZERO)))}
+
+    catalog.EFFECTS["remove_records"] = remove_records
+
+
+def _halve_the_period() -> None:
+    def make(original: Any) -> Any:
+        def policy_of(*regions: Any) -> Any:
+            policy = original(*regions)
+            return replace(policy, period_ms=policy.period_ms // 2)
+
+        return policy_of
+
+    wrap(retention, "policy_of", make)
+
+
+def _remove_before_the_archive() -> None:
+    async def archive(self: Any, leadership: Any, file: Any) -> None:
+        await self._archiver.write(file, leadership.clock)
+
+    Remover._archive = archive  # type: ignore[method-assign]
+
+
+def _remove_before_the_sinks() -> None:
+    Remover._last_delivered = lambda self, project_id, first: limits.INTEGER_MAX  # type: ignore[method-assign]
+
+
+def _skip_the_cleanup_on_one_node() -> None:
+    def make(original: Any) -> Any:
+        async def clean_up(self: Any, erased_at: int) -> None:
+            if not _is_odd_node():
+                return await original(self, erased_at)
+            await self._purger.mark_cleaned(erased_at)
+            self._cleaned = erased_at
+
+        return clean_up
+
+    wrap(Cleanup, "_clean_up", make)
+
+
+MUTANTS: dict[str, Mutant] = {
+    "remove-less-on-one-node": Mutant(
+        "one node keeps a removed record", _remove_less_on_one_node, kind="divergence", seed=0
+    ),
+    "erase-less-on-one-node": Mutant(
+        "one node keeps an erased brief", _erase_less_on_one_node, kind="divergence", seed=5
+    ),
+    "replay-without-the-period": Mutant(
+        "a replay refuses the removals that the nodes have applied",
+        _replay_without_the_period,
+        kind="replay differs",
+        seed=0,
+    ),
+    "forget-all-keys-with-a-removal": Mutant(
+        "a key is forgotten before its own record is removed",
+        _forget_all_keys_with_a_removal,
+        kind="applied twice",
+        seed=0,
+    ),
+    "take-old-bytes": Mutant(
+        "a request is applied again once its key is forgotten", _take_old_bytes, kind="old bytes applied again", seed=3
+    ),
+    "halve-the-period": Mutant("records and keys leave too early", _halve_the_period, kind="removed early", seed=0),
+    "remove-before-the-archive": Mutant(
+        "records leave although the archive has failed",
+        _remove_before_the_archive,
+        kind="removed before archived",
+        seed=29,
+    ),
+    "remove-before-the-sinks": Mutant(
+        "records leave although a sink lacks them", _remove_before_the_sinks, kind="removed before delivered", seed=3
+    ),
+    "skip-the-cleanup-on-one-node": Mutant(
+        "one node keeps its log and snapshots after an erasure",
+        _skip_the_cleanup_on_one_node,
+        kind="not erased",
+        seed=5,
+    ),
+}

@@ -1,0 +1,72 @@
+"""Signed requests that were applied, and are sent again byte for byte, as a proxy or a stuck queue would."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from http import HTTPStatus
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+import msgspec
+
+from chaos.simulation.context import Context
+from chaos.simulation.http_callers import ClientHttp
+from swoosh.client.transport import Lost, NotSent, Reply
+
+REFUSED_AS_OLD = "old requests refused after their period"
+NEWEST = 30
+"""An old request is one of so many that were applied last. That covers a few periods."""
+TIMEOUT_SECONDS = 3.0
+
+
+class _Request(NamedTuple):
+    path: str
+    headers: Mapping[str, str]
+    body: bytes
+
+
+class OldRequests:
+    """The requests of all clients. No history has the repeats, since none of them may be applied."""
+
+    def __init__(self, context: Context) -> None:
+        self._context, self._http = context, ClientHttp(context, "old requests")
+        self._applied: list[_Request] = []
+        self._sent = 0
+        self.refused_as_old = 0
+
+    def note(self, url: str, headers: Mapping[str, str], body: bytes, reply: Reply) -> None:
+        """Keep a request if all of it was applied now."""
+        path = url.partition(urlsplit(url).netloc)[2]
+        if path in ("/transition", "/transitions") and reply.status == HTTPStatus.OK:
+            answer = msgspec.json.decode(reply.body)
+            if all(
+                each.get("state_post_hash") and not each.get("duplicate") for each in answer.get("outcomes", [answer])
+            ):
+                self._applied.append(_Request(path, headers, body))
+
+    async def send(self, containing: str = "") -> None:
+        """Send one of them to any node."""
+        chance, self._sent = self._context.chance, self._sent + 1
+        if among := [each for each in self._applied if containing.encode() in each.body][-NEWEST:]:
+            path, headers, body = chance.pick(among, "old request", self._sent)
+            url = f"http://{chance.pick(self._context.members, 'old request to', self._sent)}{path}"
+            with suppress(NotSent, Lost):
+                reply = await self._http.request("POST", url, headers=headers, body=body, timeout=TIMEOUT_SECONDS)
+                self.refused_as_old += b"may have been applied before" in reply.body
+
+
+class RecordingHttp(ClientHttp):
+    """The transport of a client whose requests may be sent again."""
+
+    def __init__(self, context: Context, name: str, old: OldRequests) -> None:
+        super().__init__(context, name)
+        self._old = old
+
+    async def request(
+        self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
+    ) -> Reply:
+        reply = await super().request(method, url, headers=headers, body=body, timeout=timeout)
+        if body is not None:
+            self._old.note(url, headers, body, reply)
+        return reply

@@ -1,0 +1,25 @@
+"""The text that callers put into a project before they erase it, and the search for it on a simulated machine."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from chaos.simulation.node import NodeHost
+from cluster.storage.kv import Family, KeyValue
+
+
+def text_of(project: str) -> str:
+    """A text that only this project has. It is also valid as the id of a task and as an idempotency key."""
+    return f"password-of-{project}"
+
+
+def places(host: NodeHost, project: str) -> Iterator[str]:
+    """Where a machine has the text of a project: in its store, which includes the log, or in a snapshot."""
+    text = text_of(project).encode()
+    yield from (f"the store's {family.value}" for family in _families(host.kv, text))
+    for index in (manifest.last_applied_index for manifest in host.shelf.manifests()):
+        yield from (f"{family.value} of snapshot {index}" for family in _families(host.shelf.taken(index), text))
+
+
+def _families(kv: KeyValue, text: bytes) -> list[Family]:
+    return [family for family in Family if any(text in key or text in value for key, value in kv.iterate(family))]
