@@ -144,7 +144,9 @@ def project_closed(c: Context) -> Verdict:
 def erase_project(c: Context) -> Mapping[str, Any]:
     """Empty every region, and remove all earlier records. The project keeps its id, and stays closed."""
     before, blank, held = c.before, ProjectRegions(), c.regions.meta
-    names = [name for name in state.in_use(c.regions) if name not in ("epoch", "hlc_last")]
+    # Only those that are not empty. Else the rows to write would depend on whether a node has read its state from disk.
+    used = [name for name, region in state.in_use(c.regions).items() if region != getattr(blank, name)]
+    names = [name for name in used if name not in ("epoch", "hlc_last")]
     removed = RemovedRecords(
         seq=before.seq,
         index=c.log_index,
