@@ -14,9 +14,10 @@ from chaos.simulation import board
 from chaos.simulation import plan as plans
 from chaos.simulation import shrink as shrinking
 from chaos.simulation.chance import Chance
-from chaos.simulation.mutants import MUTANTS
 from chaos.simulation.plan import Http, Plan, Step
+from chaos.simulation.retention.checks import ERASED_TEXTS, REMOVED_RECORDS
 from chaos.simulation.run import Result, run
+from chaos.simulation.subjects import NODES
 from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import drive
 from swoosh import wal
@@ -50,10 +51,11 @@ def test_a_seed_gives_the_same_run_with_another_hash_seed(seed: int) -> None:
     assert trace_of(first.stdout) == trace_of(second.stdout)
 
 
-@pytest.mark.parametrize("nodes", [3, 5])
-def test_a_run_with_faults_acknowledges_proposals_and_breaks_no_promise(nodes: int) -> None:
-    result = run(plans.make(5, nodes))
-    assert result.violation is None, f"seed 5: {result.violation}"
+@pytest.mark.parametrize(("seed", "nodes"), [(45, 3), (73, 5)])
+def test_a_run_with_faults_acknowledges_removes_and_erases_and_breaks_no_promise(seed: int, nodes: int) -> None:
+    result = run(plans.make(seed, nodes))
+    assert result.violation is None, f"seed {seed}: {result.violation}"
+    assert {REMOVED_RECORDS, ERASED_TEXTS} <= result.told.keys()
     assert result.acknowledged >= 20
     assert sum(result.faults.values()) >= 5
 
@@ -66,7 +68,9 @@ def test_earlier_failures_stay_fixed(path: Path) -> None:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("mutant", ["skip-the-barrier", "forget-keys"])
+@pytest.mark.parametrize(
+    "mutant", ["skip-the-barrier", "forget-keys", "take-old-bytes", "skip-the-cleanup-on-one-node"]
+)
 def test_a_planted_bug_is_found(mutant: str) -> None:
     done = simulate("mutants", mutant, "--seeds", "10", "--jobs", "1")
     assert done.returncode == 0, done.stdout + done.stderr
@@ -123,7 +127,7 @@ def test_a_plan_shrinks_to_the_steps_that_matter() -> None:
 
 
 def test_each_planted_bug_names_a_test_that_exists() -> None:
-    for name, mutant in MUTANTS.items():
+    for name, mutant in NODES.mutants.items():
         file, _, test = mutant.directed.partition("::")
         assert not file or f"def {test}" in (ROOT / file).read_text(), name
 

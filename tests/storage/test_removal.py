@@ -13,6 +13,7 @@ from swoosh.errors import Corrupt
 from swoosh.machine import Layer, Machine
 from swoosh.outcome import Code
 from swoosh.reducer import Place
+from swoosh.state import rows_changed
 from tests.helpers.stored_solo import PERIOD_MS, StoredSolo
 
 PLANTED = "hunter2"
@@ -105,6 +106,17 @@ def test_an_erasure_leaves_no_row_with_the_text_also_if_that_comes_in_the_same_e
     reopened = Store(solo.kv)
     assert reopened.erased_at == solo.machine.position.index
     assert Machine(solo.chart, solo.machine.cluster_id, reopened).cluster_hash == solo.machine.cluster_hash
+
+
+def test_an_erasure_writes_the_same_rows_on_a_node_that_has_read_its_state_from_disk(solo):
+    solo.must("PROJECT_CLOSED", {"reason": "done"})
+    erasure = solo.item(solo.document("PROJECT_ERASED", head="genesis"))
+    place, rows = Place(solo.machine.position.index + 1, 1, solo.now_ms * 1000), []
+    for machine in solo.machine, Machine(solo.chart, solo.machine.cluster_id, Store(solo.kv)):
+        layer = Layer(machine, solo.chart)
+        layer.judge(place, erasure)
+        rows.append(sorted(rows_changed(machine.project("atlas"), layer.projects["atlas"])))
+    assert rows[0] == rows[1]
 
 
 def test_a_project_counts_for_its_creator_after_its_first_record_has_left(solo):

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from chaos.simulation.mutants import Mutant, wrap
 from chaos.simulation.process import CURRENT
-from cluster.integrity.stored import Replay
+from cluster.integrity.replay import Replay
 from cluster.node.cleanup import Cleanup
 from cluster.providers.remover import Remover
 from cluster.storage.store import Store
@@ -89,10 +89,11 @@ def _remove_before_the_sinks() -> None:
 def _skip_the_cleanup_on_one_node() -> None:
     def make(original: Any) -> Any:
         async def clean_up(self: Any, erased_at: int) -> None:
-            if not _is_odd_node():
-                return await original(self, erased_at)
-            await self._purger.mark_cleaned(erased_at)
-            self._cleaned = erased_at
+            if _is_odd_node():
+                await self._purger.mark_cleaned(erased_at)
+                self._cleaned = erased_at
+            else:
+                await original(self, erased_at)
 
         return clean_up
 
