@@ -91,7 +91,8 @@ def test_a_first_start_that_cannot_work_says_why_and_makes_nothing(machine, rela
     assert "Pull requests would go to main" in ada.sh("swoosh up --forge --dry-run", GITEA_TOKEN=good)
     assert f"Gitea, {atlas.url} as ada" in ada.tries("swoosh doctor --forge", GITEA_TOKEN=good).stdout
     assert atlas.label_names() == [] and ada.tries("git config swoosh.remote").stdout == ""
-    assert {each.name for each in (ada.top / ".git/swoosh").iterdir()} <= {"lock", "up.log"}
+    made = {each.name for each in (ada.top / ".git/swoosh").iterdir()}
+    assert made <= {"lock", "temporary.lock", "identity", "up.log"}, "no cluster and no key"
 
 
 @pytest.mark.extended
