@@ -189,9 +189,11 @@ class Program:
         return self._world.context.chance.pick(shown or [otherwise], "habit", *self._draw)
 
     def _missing(self) -> list[str]:
-        """The tasks whose work this one needs and does not find. It does without those that were given up."""
+        """The tasks whose work this one needs and does not find. It does without those that were given up, or that
+        were finished without a change."""
         world, files = self._world, self._workspace.files
-        gone = [name for name, task in world.board.tasks.items() if task.is_finished and task.commit in world.deleted]
+        finished = {name: task.commit for name, task in world.board.tasks.items() if task.is_finished}
+        gone = [name for name, commit in finished.items() if not commit or commit in world.deleted]
         gone += world.board.in_state(TaskState.DROPPED)
         return [name for name in self._nature.needs if name not in files and name not in gone]
 
