@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from cluster.agents.evidence.checker import GitChecker
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging import checks
@@ -13,6 +14,7 @@ from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers.merging import sure
+from tests.helpers.needs import needs
 from tests.helpers.scripts import Story, until
 
 pytestmark = pytest.mark.system
@@ -131,6 +133,17 @@ async def test_the_queue_repeats_a_check_alone_that_has_failed_beside_another(st
         assert not was_alone()
         port.unlink()
     assert (await checking).passed
+
+
+@needs("bwrap")
+async def test_a_worker_without_a_sandbox_runs_the_check_in_that_of_the_queue(story):
+    home = await home_of(story.where)
+    home.folder.mkdir(exist_ok=True)
+    checks.remember_sandbox(home, SandboxMode.PROTECT)
+    checker = GitChecker(Workspaces(home, SystemClock(), SandboxMode.OFF), 60)
+    command = f"touch {story.where}/escaped; true"
+    result = await checker.run(story.base, TaskRules("main"), command, alone=False, with_report=False)
+    assert result.passed and not (story.where / "escaped").exists()
 
 
 async def test_workers_test_in_the_stricter_of_their_own_sandbox_and_that_of_the_queue(story):

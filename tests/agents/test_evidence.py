@@ -122,6 +122,14 @@ async def test_new_tests_that_fail_on_the_old_code_as_they_should_are_not_repeat
     assert checker.calls.count("new_tests") == runs
 
 
+async def test_a_base_is_checked_again_after_the_check_has_changed():
+    checker = Checker()
+    examiner = Examiner(checker, EvidenceMode.ON)
+    for rules in (RULES, TaskRules(check="make test")):
+        await examiner.examine(Work("base", "x", Diff([CODE], rules), rules))
+    assert checker.calls == ["base", "x"] * 2
+
+
 async def test_workers_share_one_run_of_their_base():
     checker = Checker()
     examiner = Examiner(checker, EvidenceMode.ON)

@@ -13,6 +13,7 @@ from cluster.agents.policy.report import RunRecord, report_lines
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.trailers import ChangeName
 from swoosh.state import TaskRules
+from tests.helpers.merging import sure
 from tests.helpers.rewriting import Rewriting
 from tests.helpers.worker_world import Killed
 
@@ -297,6 +298,21 @@ async def test_a_purged_file_stays_out_and_swoosh_lets_go_of_it(story, refs):
     home, board = await home_of(story.atlas.path), await story.board().read_with_queue()
     await delete_old_history(home, await find_old_history(home, GitMergeRepository(home, story.clock), *board))
     assert "secret" not in story.atlas.git("rev-list", "--objects", "--all", "--reflog")
+
+
+async def test_pruning_keeps_the_branches_of_unfinished_tasks(story):
+    old = story.atlas.commit({"secret": "key"})
+    await story.merge()
+    story.atlas.git("reset", "--quiet", "--hard", story.base)
+    story.atlas.commit({"more": "text"})
+    await story.merge()
+    sure(await story.board().add([{"id": "open", "title": "Not done yet"}]))
+    for name in ("open", "gone"):
+        story.atlas.git("branch", f"swoosh/tasks/{name}", old)
+    home, board = await home_of(story.clone("other")), await story.board().read_with_queue()
+    found = await find_old_history(home, GitMergeRepository(home, story.clock), *board)
+    assert (found.unfinished, list(found.remote_branches)) == (["open"], ["swoosh/tasks/gone"])
+    assert list(found.refs) == ["refs/heads/swoosh/tasks/gone"]
 
 
 @extended

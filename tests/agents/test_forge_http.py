@@ -11,9 +11,11 @@ from aiohttp.test_utils import TestServer
 
 from cluster.agents.forges import http, transport
 from cluster.agents.forges.address import address_of
+from cluster.agents.forges.backoff import Backoff
 from cluster.agents.forges.interface import Forbidden, ForgeError, ForgeUnusable, NotFound, TokenRefused
 from cluster.agents.forges.registry import forge_of
 from cluster.agents.forges.transport import NoAnswer, Request, proxy_for
+from cluster.runtime.clock import ManualClock
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
 from tests.helpers.forge_servers.server import reply_of
@@ -148,6 +150,16 @@ async def test_pauses_grow_while_the_forge_is_down_and_start_over_afterwards():
         else:
             await forge.open_pulls()
     assert pauses == [2, 4, 8, 16, 32, 60, 60, 2]
+
+
+def test_a_short_pause_does_not_end_a_longer_one():
+    clock = ManualClock()
+    backoff = Backoff(clock)
+    backoff.begin("it throttles", 600)
+    backoff.begin("another request has timed out", 2)
+    clock.advance(599)
+    with pytest.raises(ForgeUnusable, match="it throttles"):
+        backoff.check()
 
 
 async def test_one_failing_item_pauses_nothing_but_a_forge_that_always_fails_is_down():

@@ -12,6 +12,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestClient, TestServer
 
 from cluster.agents.actions.verdicts import COMMENTS_REASON
+from cluster.agents.adapters.events import Message
 from cluster.agents.home import Home, Membership
 from cluster.agents.merging.check_output import output_file
 from cluster.agents.page import checks, node_reads
@@ -29,6 +30,7 @@ from swoosh.client import Accepted, Board, Key
 from swoosh.client.transport import Lost
 from swoosh.state import Budget, Choice, ProposedTask
 from tests.helpers.secrets import A20
+from tests.helpers.transcripts import write
 from tests.helpers.users import as_ordinary_user, needs_root
 from tests.helpers.worker_world import PROJECT, World, sdk
 
@@ -296,6 +298,19 @@ async def test_a_wrong_request_is_explained_and_takes_no_step(site):
         found, answer = await site.act(name, **body)
         assert found == status and said in answer["error"], (name, found, answer)
     assert list(site.tasks) == ["parser"] and not site.logged
+
+
+# --- transcripts ------------------------------------------------------------------------------------------------------
+
+
+async def test_a_position_in_a_transcript_that_was_replaced_is_ignored(site):
+    async def read(**position):
+        return await (await site.http.get("/local/transcript", params={"task": "a", "attempt": 1, **position})).json()
+
+    write(site.page.logs, "a.1", Message("Hello"))
+    end = await read()
+    assert not (await read(after=end["end"], version=end["version"]))["entries"]
+    assert await read(after=end["end"], version="earlier") == end and end["entries"]
 
 
 # --- the output of checks ---------------------------------------------------------------------------------------------

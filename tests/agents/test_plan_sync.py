@@ -121,6 +121,14 @@ async def test_a_plan_that_changes_while_it_is_read_is_not_followed(run, monkeyp
     assert await run.look() == "The board follows PLAN.md: added otter."
 
 
+async def test_a_change_is_followed_once_the_cluster_is_back(run, monkeypatch):
+    run.file.write_text(SHORTER)
+    with monkeypatch.context() as patch:
+        patch.setattr(Board, "read", AsyncMock(side_effect=Unavailable("no node answers")))
+        assert not await run.look()
+    assert await run.look() == "The board follows PLAN.md: dropped walrus."
+
+
 async def test_a_commit_confirms_that_the_last_items_are_gone(run):
     run.file.write_text(PLAN.splitlines(keepends=True)[0])
     await run.look()

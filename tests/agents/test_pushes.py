@@ -187,6 +187,16 @@ async def test_a_refusal_of_the_login_does_not_skip_the_scan(story, tmp_path):
     assert (await story.task("parser")).is_withheld
 
 
+async def test_a_later_push_is_scanned_with_the_rules_of_its_time(story):
+    await story.add("parser")
+    story.declines("protected branch")
+    assert await story.run("alice", f"mkdir -p .github/workflows; echo evil > {WORKFLOW}")
+    sure(await story.board().change_rules(protected=[".github/"]))
+    story.declines("", when="false")
+    assert await story.push() and not story.has_published("evil")
+    assert WORKFLOW in (await story.task("parser")).reasons[-1]
+
+
 async def test_refused_content_goes_back_to_the_agent_in_the_remotes_words(story):
     await story.add("parser")
     story.declines("No spreadsheets are allowed here", when="git ls-tree $new | grep -q xls")

@@ -132,6 +132,7 @@ async def test_a_pause_with_now_saves_the_work_and_resume_goes_on_with_it(story,
         await until(shows(story, Activity.PAUSED, "`swoosh resume`"))
         task = parser(story)
         assert (task.state, task.claims, task.failures, task.attempts[0].cause) == ("OPEN", 1, 0, "pause")
+        assert "half" in story.files("swoosh/tasks/parser"), "another machine can go on with it"
         assert not await story.run("bob", "true") and story.has_said("bob stops: the agents are paused")
         assert [each["transition"] for each in story.world.sent].count("TASK_CLAIMED") == 1
         sure(await story.board().resume())
@@ -192,6 +193,18 @@ async def test_a_review_stops_for_a_pause_and_is_never_granted_a_permission(stor
         await until(shows(story, Activity.PAUSED))
         last = parser(story).attempts[-1]
         assert (last.role, last.cause, last.usage, puppets.started.empty()) == ("review", "pause", Usage(300), True)
+
+
+async def test_the_worker_and_the_reviewer_of_a_strangers_task_are_not_trusted(story, puppets):
+    sure(await story.board().edit("parser", "Write parser", "From a stranger", outside=True))
+    async with story.running("alice", puppets, once=True) as alice:
+        work = await puppets.next()
+        work.write("parser.py")
+        work.end()
+        assert await alice
+    async with story.running("bob", puppets, kind=Reviewer):
+        review = await puppets.next()
+    assert work.job.is_untrusted and review.job.is_untrusted
 
 
 async def test_a_review_ends_when_a_person_has_decided(story, puppets):

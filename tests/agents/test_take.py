@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from chaos.workload import merges
 from cluster.agents.git.command import GitError
-from cluster.agents.taking.destination import CheckoutUnfinished
+from cluster.agents.taking.destination import CheckoutUnfinished, restore_checkout
 from cluster.agents.taking.taker import Request
 from swoosh.client.tasks import Seen
 from swoosh.state import TaskRules
@@ -168,6 +168,15 @@ async def test_every_commit_is_signed_with_gpg(user, night, monkeypatch):
             assert user.sh("git log -3 --format=%G?").split() == ["G"] * 3
         finally:
             user.sh("gpgconf --kill gpg-agent")
+
+
+async def test_what_the_user_has_edited_after_a_killed_run_is_not_restored(user, night):
+    user.sh("echo 't3 filter=x' > .git/info/attributes; git config filter.x.smudge 'kill -9 $PPID'")
+    with pytest.raises(CheckoutUnfinished):
+        await night.take()
+    user.sh("rm .git/index.lock .git/info/attributes; echo mine | tee CHANGELOG.md > parts/1/t1")
+    assert await restore_checkout(await user.home())
+    assert user.sh("cat CHANGELOG.md parts/*/*") == "mine\nmine"
 
 
 async def test_files_are_restored_if_git_fails_or_is_killed_between_two(user, night):
