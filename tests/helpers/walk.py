@@ -11,16 +11,18 @@ from collections.abc import Callable, Iterator
 from random import Random
 from typing import Any, NamedTuple
 
-from chaos.workload.solo import ELECTORS, FACT_LIFE_MS, Solo, the_chart
+from chaos.workload.solo import ELECTORS, FACT_LIFE_MS, START_MS, Solo, the_chart
 from chaos.workload.steer import AGENTS, ROLES, TOOLS, Move, Said, agreement, await_window, license_fact, next_move
 from swoosh import quorum
 from swoosh.chart import Transition
 from swoosh.outcome import Accepted
+from swoosh.regions.task_removal import removable
 from swoosh.state import MergeQueue
+from tests.helpers.removal import PERIOD
 
 CALLER = "whoosh:ada"
 STEPS = 200
-ENDS = ("PROJECT_CLOSED", "BOOT_LICENSE_FAILED", "POLICY_BLOCK_CONFIRMED")
+ENDS = ("PROJECT_CLOSED", "BOOT_LICENSE_FAILED", "POLICY_BLOCK_CONFIRMED", "PROJECT_ERASED")
 
 Edge = tuple[str, str]
 """An accepted transition, and the phase that its region left."""
@@ -348,6 +350,33 @@ def _steer(at: At) -> Move:
     return _on_board("TASK_STEERED", "OPEN", "TASKS_ADDED", "op", **said)(at)
 
 
+def _remove_tasks(at: At) -> Move:
+    """Remove a finished task. If there is none, the move that leads there."""
+    name = at.one_of((name for name, _ in removable(at.r.tasks)), "")
+    if not name:
+        return MOVES["TASK_DROPPED"](at)
+    _let_period_pass(at)
+    return Move("TASKS_REMOVED", {"tasks": [name]})
+
+
+def _remove_records(at: At) -> Move:
+    """Remove one more record. Guards do not see records, so its hashes are made up."""
+    _let_period_pass(at)
+    removed = at.r.retention.removed
+    last = {"seq": removed.seq + 1 if removed else 1, "index": 2, "stamp_ms": START_MS, "hlc": at.r.hlc_last.hlc}
+    hashes = ("record_hash", "decision", "state_hash", "ledger_digest")
+    return Move("RECORDS_REMOVED", last | {name: at.fresh_name(name) for name in hashes})
+
+
+def _let_period_pass(at: At) -> None:
+    at.solo.propose("RETENTION_SET", PERIOD)
+    at.solo.tick(PERIOD["period_ms"])
+
+
+def _erase(at: At) -> Move:
+    return Move("PROJECT_ERASED") if at.r.lifecycle.phase == "TERMINATED" else MOVES["PROJECT_CLOSED"](at)
+
+
 _SAGA = tuple(f"ENVIRONMENT_EFFECT_{name}" for name in ("REQUESTED", "CONFIRMED", "REVERT_REQUESTED", "REVERTED"))
 _REASONED = (
     *("INGESTION_FAILED", "INGESTION_REINDEX_REQUESTED", "INGESTION_INDEX_ROLLED_BACK", "ENVIRONMENT_DEPROVISIONED"),
@@ -443,6 +472,10 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "TASK_STEERED": _steer,
     "POLICY_BREACHED": _breach("POLICY_BREACHED"),
     "POLICY_UPDATED": _policy,
+    "RETENTION_SET": lambda _: Move("RETENTION_SET", PERIOD),
+    "RECORDS_REMOVED": _remove_records,
+    "TASKS_REMOVED": _remove_tasks,
+    "PROJECT_ERASED": _erase,
 }
 
 

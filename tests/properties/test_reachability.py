@@ -2,12 +2,13 @@
 
 From every state that a random legal walk comes to, a written policy (chaos/workload/steer.py) leads to an accepted
 EXECUTION_NEXT_WINDOW by legal moves, facts being free. It needs the operator only to end the operator's own pause or
-withdrawal of the environment, and to review where the council has a single seat. The two transitions that end a project
+withdrawal of the environment, and to review where the council has a single seat. The transitions that end a project
 on purpose are left out of the walks.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from itertools import product
 from random import Random
@@ -15,16 +16,16 @@ from random import Random
 import pytest
 
 from chaos.workload.solo import CHART, Solo, the_chart
-from chaos.workload.steer import step
+from chaos.workload.steer import await_window, step
 from swoosh import wal
-from swoosh.chart import Chart, load_chart
+from swoosh.chart import Chart, Transition, load_chart
 from swoosh.outcome import Accepted
-from tests.helpers.walk import ENDS, At, Edge, random_move, taken, walk
+from tests.helpers.walk import At, Edge, random_move, taken, walk
 
 KINDS = list(product((1, 3), ("tidal", "backbeat", "always_open")))
 """The seats of the council, and the source of windows."""
 WALKS = [(seed, *kind) for seed in range(1, 5) for kind in KINDS]
-SEEDS_MAX = 20
+EDGES_PER_STATE, ATTEMPTS = 3, 8
 LOOK_EVERY = 8
 MOVES_MAX = 150
 
@@ -47,15 +48,15 @@ def since(before: Solo, after: Solo) -> list[bytes]:
     return records[len(before.source.records.get(before.project, [])) :]
 
 
-def ends(at: At) -> Iterator[Edge]:
-    """The transitions that end a project, each tried on a fork of its own."""
-    for name in ENDS:
-        fork = at._replace(solo=at.solo.fork())
-        row = the_chart().project.transitions[name]
-        if getattr(at.r, row.region).phase in row.sources:
-            edge = taken(fork.solo, random_move(fork, row))
-            if edge is not None:
-                yield edge
+def towards(at: At, row: Transition) -> Iterator[Edge]:
+    """The edges of a few attempts at one transition, on a fork. An attempt may first make a move that leads there."""
+    fork = at._replace(solo=at.solo.fork())
+    for _ in range(ATTEMPTS):
+        if row.window:
+            await_window(fork.solo, row.window)
+        if (edge := taken(fork.solo, random_move(fork, row))) is None:
+            return
+        yield edge
 
 
 def beginning(seed: int, seats: int, source: str, chart: Chart | None = None) -> At:
@@ -66,7 +67,10 @@ def beginning(seed: int, seats: int, source: str, chart: Chart | None = None) ->
 
 
 @pytest.mark.system
-@pytest.mark.parametrize(("seed", "seats", "source"), WALKS)
+@pytest.mark.parametrize(
+    ("seed", "seats", "source"),
+    [pytest.param(*each, marks=() if each[0] == 1 else pytest.mark.extended) for each in WALKS],
+)
 def test_every_state_has_a_way_to_the_next_window(seed: int, seats: int, source: str) -> None:
     at = beginning(seed, seats, source)
     for number, _ in enumerate(walk(at)):
@@ -74,21 +78,23 @@ def test_every_state_has_a_way_to_the_next_window(seed: int, seats: int, source:
             leads_on(at)
 
 
-@pytest.mark.extended
-@pytest.mark.timeout(600)
+@pytest.mark.system
 def test_every_phase_and_transition_of_the_chart_is_reachable() -> None:
-    """Every transition is accepted from every phase it lists, on some walk. A new transition changes all walks, so
-    this takes as many as it needs."""
-    missed = {(row.name, phase) for row in the_chart().project.transitions.values() for phase in row.sources}
-    for seed, (seats, source) in product(range(1, SEEDS_MAX + 1), KINDS):
+    """Every transition is accepted from every phase it lists. At each state of a walk, the search tries the missing
+    edges that begin there, the least tried ones first."""
+    rows = the_chart().project.transitions
+    missed, tries = {(row.name, phase) for row in rows.values() for phase in row.sources}, Counter[Edge]()
+    for seed, seats, source in WALKS:
         at = beginning(seed, seats, source)
-        for number, edge in enumerate(walk(at)):
+        for edge in walk(at):
             missed.discard(edge)
-            if number % LOOK_EVERY == 0 or at.r.lifecycle.phase == "BOOT":
-                missed.difference_update(ends(at))
-        if not missed:
-            break
-    assert not missed, f"the chart lists what cannot happen, or the walks are too tame: {sorted(missed)}"
+            here = [(name, phase) for name, phase in missed if getattr(at.r, rows[name].region).phase == phase]
+            for wanted in sorted(here, key=lambda each: (tries[each], each))[:EDGES_PER_STATE]:
+                tries[wanted] += 1
+                missed.difference_update(towards(at, rows[wanted[0]]))
+            if not missed:
+                return
+    pytest.fail(f"the chart lists what cannot happen, or tests/helpers/walk.py lacks a move: {sorted(missed)}")
 
 
 @pytest.mark.extended
