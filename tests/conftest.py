@@ -9,6 +9,7 @@ import os
 import signal
 import sys
 from collections.abc import Generator, Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -33,6 +34,8 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 os.environ["PATH"] += os.pathsep + str(Path.home() / ".cache" / "swoosh-test-tools" / "go" / "bin")
 
 SYSTEM = Path(__file__).parent / "system"
+FAST, SLOW = "not system", "system and not extended"
+"""The values of `-m` with which `make test` and `make test-system` run."""
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -58,7 +61,22 @@ def pytest_collection() -> Generator[None, object, object]:
         return (yield)
     finally:
         gc.freeze()
+        gc.set_threshold(50_000, 20, 50)  # as in a node
         gc.enable()
+
+
+@cache
+def may_have_slow_tests(file: Path) -> bool:
+    return SYSTEM in file.parents or "mark.system" in file.read_text(encoding="utf-8")
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Each worker imports every file that it collects. So a suite leaves out the files that have no test for it."""
+    if config.option.markexpr == FAST and collection_path == SYSTEM:
+        return True
+    if config.option.markexpr == SLOW and collection_path.match("test_*.py"):
+        return None if may_have_slow_tests(collection_path) else True
+    return None
 
 
 @pytest.hookimpl(tryfirst=True)  # before pytest itself deselects by marker
@@ -66,3 +84,5 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if SYSTEM in item.path.parents or item.get_closest_marker("extended"):
             item.add_marker(pytest.mark.system)
+        elif item.get_closest_marker("system") and not may_have_slow_tests(item.path):
+            raise pytest.UsageError(f"no suite would run {item.nodeid}; write `pytest.mark.system` in its own file")

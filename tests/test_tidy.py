@@ -61,7 +61,8 @@ def core() -> Iterator[Source]:
 def committed() -> tuple[tuple[str, str], ...]:
     """Path and text of every text file that belongs to the repository, the lock file left out."""
     found = []
-    for path in sorted(ROOT.rglob("*")):
+    tops = [each for each in ROOT.iterdir() if not NOT_COMMITTED.fullmatch(each.name)]
+    for path in sorted([*tops, *(path for top in tops for path in top.rglob("*"))]):
         relative = path.relative_to(ROOT)
         if not path.is_file() or relative.name == "uv.lock" or any(map(NOT_COMMITTED.fullmatch, relative.parts)):
             continue

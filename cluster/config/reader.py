@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping
+from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
@@ -70,7 +71,8 @@ def read_toml(path: Path) -> dict[str, Any]:
         raise Misconfigured(f"{path}: {text_file.why(error)}") from None
 
 
-def _overriding() -> dict[str, Key]:
+@cache
+def _overriding() -> Mapping[str, Key]:
     """The variables that override the file, each with its key."""
     keys = {key.name: key for table in tables() for key in table.keys}
     earlier = {name: keys[key] for name, key in V1_VARIABLES.items()}

@@ -6,7 +6,7 @@ import ast
 import hashlib
 import json
 import re
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable
 from email.utils import parsedate_to_datetime
 from itertools import count
 from typing import Any
@@ -339,29 +339,26 @@ async def test_an_unsigned_request_is_told_so_whatever_else_is_wrong(desk: Desk,
 # --- whatever a text names exists -------------------------------------------------------------------------------------
 
 
-def texts() -> Iterator[tuple[str, str]]:
-    """Every text in the product that is no docstring, with its place."""
+def named(pattern: str) -> list[tuple[str, Any]]:
+    """What the pattern finds in those texts of the product that are no docstrings, with its place."""
+    found = []
     for source in product():
         held = {id(each.value) for each in nodes(source.tree) if isinstance(each, ast.Expr)}
         for each in nodes(source.tree):
             if isinstance(each, ast.Constant) and isinstance(each.value, str) and id(each) not in held:
-                yield f"{source.path}:{each.lineno}", each.value
+                found += [(f"{source.path}:{each.lineno}", match) for match in re.findall(pattern, each.value)]
+    assert found, pattern
+    return found
 
 
-TEXTS = list(texts())
-ROUTES = [(place, *found) for place, text in TEXTS for found in re.findall(r"\b(GET|POST) (/[\w/.-]*\w)", text)]
-COMMAND = re.compile(r"(?<!/)\bswoosh ((?:[a-z][a-z-]+ ?)+)")  # `/swoosh retry` is a comment at a forge
-COMMANDS = [(place, found) for place, text in TEXTS for found in COMMAND.findall(text)]
-
-
-@pytest.mark.parametrize(("place", "method", "path"), ROUTES)
-def test_a_route_that_a_text_names_exists(place: str, method: str, path: str) -> None:
-    assert method.lower() in SPEC["paths"].get(path, {}), place
+def test_a_route_that_a_text_names_exists() -> None:
+    routes = named(r"\b(GET|POST) (/[\w/.-]*\w)")
+    assert not [place for place, (method, path) in routes if method.lower() not in SPEC["paths"].get(path, {})]
 
 
 def test_a_command_that_a_text_names_exists() -> None:
     wrong = []
-    for place, words in COMMANDS:
+    for place, words in named(r"(?<!/)\bswoosh ((?:[a-z][a-z-]+ ?)+)"):  # `/swoosh retry` is a comment at a forge
         command: click.Command | None = main
         for word in words.split():
             if not isinstance(command, click.Group):
