@@ -12,7 +12,7 @@ __all__ = ["story"]
 
 
 @pytest.mark.system
-@pytest.mark.parametrize("seed", [0, 1])
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.extended)])
 async def test_a_short_random_history(story, seed):
     history = RandomHistory(story, seed)
     await history.play(12)

@@ -155,6 +155,7 @@ async def test_holds_and_remarks_come_with_the_submission(story):
     assert [each.rpartition(" ")[2] for each in result.remarks] == ["tests/test_a.py", "package.json"]
 
 
+@pytest.mark.extended
 async def test_a_long_diff_is_read_in_pieces_that_cut_no_secret(story, monkeypatch):
     monkeypatch.setattr(gate_facts, "_PIECE_BYTES", 1 << 14)
     (story.folder / "wide").write_text(" " * ((1 << 14) - 10) + KEY + " " * 4_000_000 + "\n")

@@ -20,6 +20,8 @@ from cluster.worker.helper import _SharedStreamBoard
 from tests.helpers.merging import Story, sure
 from tests.helpers.worker_world import PROJECT, Killed
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture
 def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Story:

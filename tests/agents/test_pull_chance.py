@@ -171,6 +171,6 @@ def play(seed):
     on_virtual_time(story, server=(GitHubServer, GitLabServer)[seed % 2])
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.system) for seed in range(1, 5))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.extended) for seed in range(1, 5))])
 def test_each_task_ends_with_one_merged_request_and_feedback_arrives_once(seed):
     play(seed)

@@ -16,6 +16,8 @@ from tests.helpers.merging import sure
 from tests.helpers.scripts import Story, until
 from tests.helpers.worker_world import PROJECT, sdk
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture
 async def story(tmp_path, monkeypatch):

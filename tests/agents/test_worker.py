@@ -23,6 +23,8 @@ from tests.helpers import worker_world
 from tests.helpers.merging import sure
 from tests.helpers.scripts import Story, until
 
+pytestmark = pytest.mark.system
+
 WAIT = "echo half > half; echo 'half way'; sleep 60"
 LIMIT = "echo 'Usage limit reached. Try again later.'"
 

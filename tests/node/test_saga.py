@@ -181,7 +181,10 @@ def test_a_crash_at_any_step_leaves_one_effect_and_no_open_request(edge: str, vi
 CALLS = [edge for edge, (after, place) in EDGES.items() if place != "effect.proposed"][2:]
 
 
-@pytest.mark.parametrize(("first", "second"), list(product(CALLS, CALLS)))
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [pytest.param(one, two, marks=() if one == two else pytest.mark.extended) for one, two in product(CALLS, CALLS)],
+)
 @pytest.mark.system
 def test_a_second_crash_during_recovery_changes_nothing(first: str, second: str) -> None:
     """The next leader continues the same step, and dies during it too."""

@@ -115,6 +115,7 @@ def test_bad_delivery_of_beats_does_not_fill_the_log(concert: Concert) -> None:
     assert concert.band.broker.said
 
 
+@pytest.mark.extended
 def test_the_checker_finds_a_wrong_record(concert: Concert) -> None:
     """With shifted beats and the same records, the checker must find violations in every class."""
     late = [span._replace(from_ms=span.from_ms + 400, to_ms=span.to_ms + 400) for span in concert.played]

@@ -130,7 +130,7 @@ RUNS = [
     *((seed, 3, "lost disks", 0.0) for seed in range(200, 206)),  # rejoining nodes do not count yet
     (300, 5, "lost disks", 0.0),
 ]
-"""The fast suite has every fourth seed, and the system suite the others."""
+"""The fast suite has every fourth seed, and the extended suite the others."""
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from chaos.simulation.agents.truth import Guarantee
 from tests.simulation.test_simulation import simulate, trace_of
 
 
-@pytest.mark.parametrize("seed", [0, 1, 2])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.extended) for each in (1, 2))])
 def test_agents_keep_the_guarantees_under_faults(seed):
     result = run(agent_plans.make(seed))
     assert result.violation is None, "\n".join([*result.events, f"seed {seed}: {result.violation}"])

@@ -51,7 +51,7 @@ def test_a_seed_gives_the_same_run_with_another_hash_seed(seed: int) -> None:
     assert trace_of(first.stdout) == trace_of(second.stdout)
 
 
-@pytest.mark.parametrize(("seed", "nodes"), [(45, 3), (73, 5)])
+@pytest.mark.parametrize(("seed", "nodes"), [(45, 3), pytest.param(73, 5, marks=pytest.mark.extended)])
 def test_a_run_with_faults_acknowledges_removes_and_erases_and_breaks_no_promise(seed: int, nodes: int) -> None:
     result = run(plans.make(seed, nodes))
     assert result.violation is None, f"seed {seed}: {result.violation}"
@@ -86,7 +86,9 @@ def test_a_planted_bug_is_found_by_its_directed_test() -> None:
 # --- plans ------------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize(
+    "seed", [pytest.param(each, marks=pytest.mark.extended if each % 4 else ()) for each in range(20)]
+)
 def test_a_plan_is_the_same_when_drawn_again_or_read_back(seed: int, tmp_path: Path) -> None:
     plan = plans.make(seed)
     assert plan == plans.make(seed)
