@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
+from itertools import chain, pairwise, takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -52,6 +53,8 @@ def log(connection: Connection, project: str, start: int, follow: bool, task: st
     Each has its sequence number, log index and time, and ends with who did what. `swoosh state --at` takes the index or
     the time, and shows the project after this transition. The JSON output has the whole record, and `signer_name`,
     `tasks` and `summary`.
+
+    With --archive, it exits with 1 if a record is missing or altered. `swoosh verify --archive` checks more.
     """
 
     async def show(client: Client) -> None:
@@ -66,6 +69,8 @@ def log(connection: Connection, project: str, start: int, follow: bool, task: st
         if follow:
             async for _ in client.watch(project, after=AT_ONCE):
                 await printer.catch_up()
+        if archive is not None and printer.has_gap:
+            raise click.exceptions.Exit(1)
 
     connection.ask(show)
 
@@ -76,7 +81,7 @@ class _LogPrinter:
     def __init__(self, board: Board, start: int, task: str | None, archive: Path | None, *, as_json: bool) -> None:
         self._board, self._next, self._task, self._archive, self._as_json = board, start, task, archive, as_json
         self._names: dict[str, str] = {}
-        self._has_warned = False
+        self._has_warned = self.has_gap = False
 
     async def catch_up(self) -> None:
         """Print the records that are new. The archive is read wherever the cluster has a gap, since more records may
@@ -84,13 +89,13 @@ class _LogPrinter:
         client, project = self._board.client, self._board.project
         async for record in client.wal(project, start=self._next, skip_removed=True):
             if self._archive is not None and record["seq"] > self._next:
-                archived = _archived(self._archive, await _writers(client), project, range(self._next, record["seq"]))
-                for each in archived:
+                for each in _archived(self._archive, await _writers(client), self._next, record):
                     await self._take(each)
             await self._take(record)
 
     async def _take(self, record: dict[str, Any]) -> None:
         if record["seq"] > self._next:
+            self.has_gap = True
             hint = f"{self._archive} lacks them." if self._archive else "If they were archived, --archive shows them."
             say(f"Records {self._next} to {record['seq'] - 1} were removed from the cluster. {hint}")
         self._next = record["seq"] + 1
@@ -131,12 +136,17 @@ async def _writers(client: Client) -> list[Writer]:
     return [*earlier, Writer((await client.health())["cluster_id"])]
 
 
-def _archived(folder: Path, writers: list[Writer], project: str, wanted: range) -> Iterator[dict[str, Any]]:
-    """The archived records with these sequence numbers."""
+def _archived(folder: Path, writers: list[Writer], start: int, kept: dict[str, Any]) -> Iterator[dict[str, Any]]:
+    """The archived records from the number ``start`` on, up to the record ``kept`` of the cluster. Each is held back
+    until the next one has confirmed its hash."""
     from cluster.storage import archive  # with it comes the store, which takes long to load
+    from swoosh import wal
 
     with in_one_line():
-        for each in archive.steps_of(archive.DiskFolder(folder), writers, project, wanted.start):
-            if each.seq not in wanted:
-                return
-            yield msgspec.json.decode(each.step.record)
+        steps = archive.steps_of(archive.DiskFolder(folder), writers, kept["project"], start)
+        stored = (each.step.record for each in takewhile(lambda each: each.seq < kept["seq"], steps))
+        hashed = ((msgspec.json.decode(data), wal.record_hash(data)) for data in stored)
+        for (record, record_hash), (after, _) in pairwise(chain(hashed, [(kept, "")])):
+            if after["seq"] == record["seq"] + 1 and after["prev_record_hash"] != record_hash:
+                fail(f"record {record['seq']} or {after['seq']} in {folder} is altered; see `swoosh verify --archive`")
+            yield record

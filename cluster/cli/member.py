@@ -67,8 +67,8 @@ def replace(connection: Connection, node: str, yes: bool) -> Step:
     if not found:
         fail(
             f"no node that answered sees a new store of {node} waiting for approval. Start it with "
-            "`swoosh serve --rejoin`; `swoosh member list` shows the waiting stores. If it runs, try again in a moment: "
-            "it restarts once it has installed a snapshot."
+            "`swoosh serve --rejoin`; `swoosh member list` shows the waiting stores. If it runs, try again in a "
+            "moment: it restarts once it has installed a snapshot."
         )
     if len(found) > 1:
         fail(

@@ -58,11 +58,14 @@ def verify(path: Path, replay: bool, base: Path | None, archive: Path | None, ou
             start = base or _own_base(path, kv)
             earlier = open_store(stack, start) if start is not None else None
             reports.append(examine_replay(kv, packaged_chart(), earlier, audited=True))
-            if (after := reports[1].replayed_from) and output != "json":
+            if (after := reports[1].replay_start) and output != "json":
                 say(_start_of_replay(after, start, Store(kv).erased_at))
         is_replayed, archived = len(reports) > 1 and not reports[1].unchecked, ""
         if archive is not None and not reports[0].findings:
-            check = ArchiveCheck(subject(kv, packaged_chart()), DiskFolder(archive))
+            found = subject(kv, packaged_chart())
+            if archive.resolve().name == found.cluster_id and not (archive / found.cluster_id).exists():
+                fail(f"{archive} is one cluster's part of the archive; name the folder above it")
+            check = ArchiveCheck(found, DiskFolder(archive))
             with in_one_line():
                 check.run()
             reports.append(Report(reports[0].index, tuple(check.findings[:FINDINGS_MAX]), tuple(check.unchecked)))

@@ -122,7 +122,8 @@ def follow(project_id: str, links: Links, step: StoredStep) -> tuple[Links, WalR
     record, record_hash = wal.decode(step.record), wal.record_hash(step.record)
     demand_equal("project and seq", (record.project, record.seq), (project_id, links.seq + 1))
     derived = _derived(record, record_hash, links.decision, step.decision)
-    demand_equal("decision record", step.decision, decision.encode(derived))
+    if step.decision != decision.encode(derived):
+        raise Corrupt("the decision record does not follow from the WAL record; one of them is altered or missing")
     submission.check(step.submission, record, derived.dr_id)
     entry = idempotency.entry_of(record, record_hash, derived.dr_id)
     ledger = idempotency.digest_after(links.ledger, record.idem_key, entry)

@@ -31,14 +31,14 @@ class Report(msgspec.Struct, frozen=True):
 
     ``unchecked`` lists what could not be checked and why; that is not a finding. At most ``FINDINGS_MAX`` findings are
     listed. ``checkpoint`` is the last state that a majority of the nodes agreed on.
-    ``replayed_from`` is the index of the state with which a replay began, if that is not the genesis.
+    ``replay_start`` is the index of the state with which a replay began, if that is not the genesis.
     """
 
     index: int
     findings: tuple[Finding, ...]
     unchecked: tuple[str, ...] = ()
     checkpoint: Checkpoint | None = None
-    replayed_from: int = 0
+    replay_start: int = 0
 
 
 def examine(kv: KeyValue, chart: Chart) -> Report:
@@ -73,7 +73,7 @@ def examine_replay(kv: KeyValue, chart: Chart, base: KeyValue | None = None, *, 
             return Report(upto, (), (f"replay: {error}",))
     except (Corrupt, Malformed) as error:
         return Report(0, (Finding("state", "store", str(error)),))
-    return Report(upto, tuple(findings[:FINDINGS_MAX]), replayed_from=after)
+    return Report(upto, tuple(findings[:FINDINGS_MAX]), replay_start=after)
 
 
 def examine_projects(kv: KeyValue, chart: Chart) -> Report:

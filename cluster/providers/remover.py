@@ -86,8 +86,8 @@ class Remover:
     def trouble(self) -> str | None:
         """As `Provider.trouble`."""
         for project, reason in self._held.items():
-            others = f" and {len(self._held) - 1} more projects" if len(self._held) > 1 else ""
-            return f"nothing is removed from {project}{others}: {reason}"
+            whose = f"{len(self._held)} projects, such as {project}" if len(self._held) > 1 else project
+            return f"nothing is removed from {whose}: {reason}"
         return self._failure
 
     @trouble.setter
@@ -198,9 +198,8 @@ class Remover:
     async def _archive(self, leadership: Leadership, file: archive.File) -> None:
         assert self._archiver is not None
         if not await self._archiver.write(file, leadership.clock):
-            reason = self._archiver.trouble
             await leadership.clock.sleep(RETRY_MS / 1000)  # or every project would be read for nothing
-            raise _Held(f"the archive fails: {reason}")
+            raise _Held("the archive cannot be written")
         exits.failpoint("retention.archived")
 
 

@@ -33,6 +33,7 @@ async def test_a_completed_task_leaves_its_id_and_outcome(desk, ask, claimed, st
     for what in ("claim", "complete", "review"):
         reply = await step(ask, what, result="The maps are drawn.", verdict="reject")
         assert reply.status == 409 and "removed after the retention period" in reply.body["error"]
+        assert reply.body["retryable"] is False
     assert not steps
 
     tasks = (await ask.get("/tasks?project=atlas")).body

@@ -67,7 +67,7 @@ class Site:
         return [json.loads(data)["transition_name"] for data in self.group.records(self.leader.name, project)]
 
     def trouble(self):
-        return self.leader.node.providers[-2].trouble
+        return "; ".join(filter(None, (each.trouble for each in self.leader.node.providers))) or None
 
     def comes_to_rest(self):
         """Everything has left but the last removals, and the archive is shown to have it."""
@@ -163,7 +163,7 @@ def test_removal_waits_and_says_why(site, fault, said):
     site.load(4)
     site.group.run(2 * PERIOD)
     assert site.kept().count("CONTROL_PAUSED") == 2
-    assert said in site.trouble()
+    assert said in site.trouble() and "nothing is removed from default" in site.trouble()
     fault(site, False)
     site.comes_to_rest()
     site.group.run(1.0)

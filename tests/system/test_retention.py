@@ -1,6 +1,8 @@
 """Retention as an operator uses it: real nodes, a real folder, and the commands of the guide."""
 
+import gzip
 import json
+from functools import partial
 
 import pytest
 
@@ -88,10 +90,18 @@ async def test_old_records_and_tasks_move_to_the_archive_once_that_is_there(foun
     assert numbers[0] > seq and "--archive" in said
     shown = json.loads((await command(cluster, "retention", "show", "--project", PROJECT, "-o", "json", key="")).stdout)
     assert shown["cluster"] == {"PeriodMs": 1_000, "Archive": True}
+
+    first = min(archive.glob(f"*/{PROJECT}/records-*"))
+    whole = first.read_bytes()
+    altered = gzip.compress(gzip.decompress(whole).replace(b'"term":1', b'"term":7'))
+    for damage, said in ((partial(first.write_bytes, altered), "is altered"), (first.unlink, "lacks them")):
+        damage()
+        done = await command(cluster, "log", "--project", PROJECT, "--archive", archive, key="")
+        assert done.exit_code == 1 and said in " ".join(done.stderr.split())
+    first.write_bytes(whole)
     assert "and 2 tasks" in await assert_whole(cluster, archive, seq)
 
-    lost = min(archive.glob(f"*/{PROJECT}/records-*"))
-    lost.unlink()
+    first.unlink()
     done = swoosh("verify", cluster.home("node-1"), "--archive", archive)
     assert done.returncode == 1 and "are missing" in done.stdout
 

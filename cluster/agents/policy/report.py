@@ -339,7 +339,8 @@ def report_lines(report: Report, columns: int | None = None) -> Iterator[str]:
     """The report for a person to read, perhaps on a terminal with so many ``columns``."""
     age = f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
     yield f"{report.project}: {_state_text(report)}{age}"
-    yield f"Tasks: {counts_text(report.counts, len(report.planned), len(report.unchanged))}."
+    if any(report.counts.values()) or not report.removed:
+        yield f"Tasks: {counts_text(report.counts, len(report.planned), len(report.unchanged))}."
     if report.removed:
         yield removed_text(report.removed)
     yield from read_first_lines(report.result, columns)

@@ -424,16 +424,18 @@ class _Follower:
     def _remark(self, new: Sequence[PlanItem]) -> None:
         sync, board = self.sync, self.board
         held = [name for name in self.plan_of if name in board and not self._reopens(name)]
+        removed = (name for name in held if board[name].removed and board[name].origin)
+        retitled = dict.fromkeys(name for name in removed if not has_title(board[name], self.items[name].title))
+        held = [name for name in held if name not in retitled]
         if self.checkout.before is not None and any(map(self._will_be_unfinished, self.plan_of)):
             unseen = [name for name in held if self.item_ids[name] not in self.before and name not in sync.waiting]
             sync.remarks += _finished_already(unseen, board, all_of_them=True)
         else:
             sync.remarks += _finished_already(held, board, all_of_them=bool(new))
-        removed = (name for name in held if board[name].removed and board[name].origin)
-        if retitled := [name for name in removed if not has_title(board[name], self.items[name].title)]:
+        if retitled:
             sync.remarks.append(
-                f"These items had other titles when their tasks were finished: {listed(retitled)}. The tasks were "
-                "removed after the retention period. To have an item done, give it another {#name}; else tick it."
+                f"These items had other titles when their tasks were finished: {listed([*retitled])}. The tasks "
+                "were removed after the retention period. To have an item done, give it another {#name}; else tick it."
             )
         sync.remarks += _look_alike(new, board, self.item_ids)
         recorded_here = set(self.closed)

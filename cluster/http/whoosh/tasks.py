@@ -187,7 +187,8 @@ async def _of_task(request: web.Request, intent: IntentForTask, *, usual_state: 
         assert isinstance(project.regions, ProjectRegions)
         task = _task(project.regions, found.name)
         if isinstance(task, BoardTask) and task.removed:
-            return responses.conflict(removed_tasks.refusal_text(found.name, task))
+            to_do = "Do not try again: a removed task never changes."
+            return responses.conflict(removed_tasks.refusal_text(found.name, task), retryable=False, help=to_do)
         return unknown(named) if task is None else intent(call, project, found, task)
 
     return await adapter.propose(request, call, found.project, of, is_current=not is_usual, optimistic=is_usual)
