@@ -91,10 +91,15 @@ class HistoryChecks:
         return not self._is_on or (is_recorded and not any(self._faults()))
 
     def need(self) -> Problem | None:
-        """The need that says why the target does not follow the user's newest commit."""
+        """The need that says why the target does not follow the user's newest commit.
+
+        Without these checks, it counts only if it keeps a target that has lost work from being restored.
+        """
         world = self._world
+        if not self._is_on and world.branches.get(TARGET) == world.queue.commit:
+            return None
         codes = (each.code for each in world.queue.warnings or () if each.commit == world.branches[BASE])
-        return next((Problem(code) for code in codes if code in NOT_FOLLOWED), None) if self._is_on else None
+        return next((Problem(code) for code in codes if code in NOT_FOLLOWED), None)
 
     def is_target_outdated(self) -> bool:
         """Whether the target has something that the user has removed."""

@@ -79,12 +79,14 @@ class MergeChecks:
 
     def _on_new_merges(self, merger: str, tip: str, boards: Sequence[Seen]) -> None:
         world, objects = self._world, self._objects
-        merges = {commit: each for commit in objects.first_parents(tip) if (each := self._submission_in(commit))}
+        line = list(objects.first_parents(tip))
+        merges = {commit: each for commit in line if (each := self._submission_in(commit))}
         copies = objects.history(*world.rebuilds, *world.base_tips) | world.filtered
         new = [each for commit, each in merges.items() if commit not in self._batch_ends and commit not in copies]
         self._batch_ends = dict.fromkeys(merges, tip) | self._batch_ends
-        # What is left of a batch that a person has cut is unchecked, and may be merged again.
-        whole = [each for commit, each in merges.items() if objects.contains(tip, self._batch_ends[commit])]
+        # What is left of a batch that a person has cut is unchecked, and may be merged again. That holds also
+        # once the rest has been restored, as a second parent.
+        whole = [each for commit, each in merges.items() if self._batch_ends[commit] in line]
         for submission in new:
             name = self._world.submissions[submission]
             tasks = (board.tasks[name] for board in boards if name in board.tasks)

@@ -113,6 +113,7 @@ class AgentSimulation(Simulation):
         self._merge_checks = MergeChecks(world, self._checks.broken)
         self._push_checks = PushChecks(world, self._checks.broken)
         self._uses_git = any(step.do == "use_git" for step in plan.steps)
+        self._has_owner = False
         self._history_checks = HistoryChecks(world, self._checks.broken, is_on=self._uses_git)
         self._merge_checks.on_moved.append(self._history_checks.on_move)
         self._rewriter = Rewriter(world, self._nodes, self._history_checks)
@@ -166,12 +167,18 @@ class AgentSimulation(Simulation):
         self._merge_checks.at_the_end()
         self._merge_checks.audit()
 
+    async def _register_owner(self) -> None:
+        """The key that answers questions about the user's branch. Most runs have none."""
+        if not self._has_owner:
+            await self._register([OWNER], ("operator",))
+            self._has_owner = True
+
     async def _open_the_project(self) -> None:
         losses, self._context.losses = self._context.losses, Http()
         self._nodes.wake(RECOVERY_SECONDS)
         await self._register([AUTHOR, APPROVER], AGENT_ROLES)
         if self._uses_git:
-            await self._register([OWNER], ("operator",))
+            await self._register_owner()
         for step in self._context.plan.steps:
             how = step.with_
             match step.do:
@@ -397,6 +404,7 @@ class AgentSimulation(Simulation):
                 await self._watch(QUIET_SECONDS)
                 await self._come_to_rest()
             if self._history_checks.need():
+                await self._register_owner()
                 await self._rewriter.answer()
                 await self._watch(FOLLOW_SECONDS)
                 continue
