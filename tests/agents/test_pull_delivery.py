@@ -346,7 +346,7 @@ async def test_a_token_that_may_not_read_reviews_still_delivers_and_reads_them_o
     await team.until_state("parser", "OPEN")
 
 
-@pytest.mark.system
+@pytest.mark.extended
 @story
 async def test_200_open_requests_at_rest_cost_little(team):
     names = [f"task-{number}" for number in range(200)]

@@ -488,7 +488,7 @@ async def test_a_damaged_snapshot_stops_the_node(tmp_path: Path) -> None:
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.system
+@pytest.mark.extended
 async def test_a_failed_attempt_to_check_does_not_stop_the_node(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -522,7 +522,7 @@ async def test_a_check_that_is_killed_leaves_no_copy(tmp_path: Path, monkeypatch
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.system
+@pytest.mark.extended
 async def test_a_skipped_replay_is_not_reported_as_done(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     cut = DeleteRange(Family.LOG, layout.number(1), layout.number(30))
     base, target = await taken(tmp_path, damage=lambda kv: overwrite(kv, cut))

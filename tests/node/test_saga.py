@@ -166,7 +166,7 @@ def check_effects(made: Town, *directions: str) -> None:
 
 
 @pytest.mark.system
-@pytest.mark.parametrize("victim", ["leader", "follower", "everybody"])
+@pytest.mark.parametrize("victim", ["leader", pytest.param("follower", marks=pytest.mark.extended), "everybody"])
 @pytest.mark.parametrize("edge", EDGES)
 def test_a_crash_at_any_step_leaves_one_effect_and_no_open_request(edge: str, victim: str) -> None:
     with town(2) as made:

@@ -272,7 +272,7 @@ def test_a_crash_at_every_write_and_message_from_the_seal_to_the_finish(victim):
     assert len(crashes) > 10
 
 
-@pytest.mark.system
+@pytest.mark.extended
 def test_members_change_under_random_faults():
     result = run(member_plan.make(1))
     assert result.violation is None and result.told["MEMBER_CHANGE_FINISHED"]

@@ -27,6 +27,7 @@ async def refusal(cluster: LiveCluster) -> tuple[int, str]:
     return code, said["reason"]
 
 
+@pytest.mark.extended
 async def test_a_node_whose_state_differs_from_its_hashes_is_damaged(found: Found) -> None:
     """A row that the head row covers is missing. No checksum of the store can detect that."""
     made = found()

@@ -108,6 +108,7 @@ async def test_the_leader_is_asked_first_if_configured(
     assert await cluster.wait_for("the balancer to know the next", led) != leader
 
 
+@pytest.mark.extended
 async def test_requests_get_an_id_and_may_exceed_the_retry_buffer(
     cluster: LiveCluster, balancer: Haproxy, session: aiohttp.ClientSession
 ) -> None:

@@ -121,7 +121,9 @@ def test_only_the_end_of_its_terminal_ends_a_program(programs: Started, terminal
     assert ends == dict.fromkeys(PROGRAMS, 0)
 
 
-@pytest.mark.parametrize("program", GREETINGS)
+@pytest.mark.parametrize(
+    "program", [pytest.param(each, marks=() if each == "serve" else pytest.mark.extended) for each in GREETINGS]
+)
 def test_a_program_stops_in_order_as_soon_as_it_says_that_it_serves(program: str, tmp_path: Path) -> None:
     port = free_base_port(1) + 1
     name, *arguments = PROGRAMS[program].format(port=port).split()

@@ -17,7 +17,7 @@ async def passes(user, commit, command):
     assert result.passed, result.text
 
 
-@pytest.mark.parametrize("driver", ["", "lib/a merge=union"])
+@pytest.mark.parametrize("driver", ["", pytest.param("lib/a merge=union", marks=pytest.mark.extended)])
 @pytest.mark.parametrize("clone", ["--filter=blob:none", "--filter=tree:0", "--depth=2", "--sparse", "--bare"])
 async def test_a_clone_that_lacks_files_merges_and_checks_all_of_them(user, clone, driver):
     before = f"mkdir lib; seq 9 > lib/a; echo Log > lib/NEWS; echo '{driver}' > .gitattributes"

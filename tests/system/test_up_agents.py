@@ -289,6 +289,7 @@ echo Done.
 """
 
 
+@pytest.mark.extended
 def test_a_careless_agent_changes_nothing_of_the_users_and_gets_nothing_merged(user, tmp_path):
     atlas, notes = user.atlas, tmp_path / "notes"
     base = atlas.commit({"PLAN.md": "- [ ] Parser\n- [ ] Docs\n", ".gitignore": "data\n"})

@@ -124,6 +124,7 @@ async def test_nodes_get_another_statechart_one_by_one(found: Found, old: Path, 
     assert verified.returncode == 0, verified.stdout + verified.stderr
 
 
+@pytest.mark.extended
 def test_the_manual_names_the_members_of_a_genesis_that_the_last_release_cannot_read(old: Path, found: Found) -> None:
     plain = json.loads((found(nodes=1).directory / "genesis.json").read_text())
     origin = {"genesis": plain, "index": 1, "term": 1, "cluster_hash": plain["chart_hash"]}

@@ -115,6 +115,7 @@ async def refuses_only_the_draft(user, mode):
         inside(workspace, f"echo final > new; {COMMIT} new")
 
 
+@pytest.mark.extended
 @needs("npm", "bwrap")
 async def test_husky_runs_its_hooks(tmp_path, request):
     tools = ("npm", "install", "--silent", "--prefix", tmp_path / "tools", "--cache", tmp_path / "npm", "husky@9")

@@ -95,6 +95,7 @@ async def test_a_goal_is_entered_and_its_plan_is_edited_and_accepted(up, page, w
     await expect(page.locator(".task-facts").first).to_contain_text("Expected filescart.py")
 
 
+@pytest.mark.extended
 async def test_a_task_that_nobody_can_take_shows_the_command_that_starts_an_agent(up, page):
     async with up.board() as board:
         accepted(await board.add([{"id": "render", "title": "Render", "labels": ["gpu"]}]))

@@ -161,6 +161,7 @@ async def test_task_logs_waits_for_the_attempt_and_ends_with_it(up):
             await process.wait()
 
 
+@pytest.mark.extended
 async def test_an_agents_secret_reaches_neither_page_nor_board_nor_terminal(own_up, page):
     """The agent says the value of a variable that has no known form. Its transcript is still there after `up`."""
     said = {"type": "assistant", "message": {"content": [{"type": "text", "text": "The key is plain-words-only"}]}}
