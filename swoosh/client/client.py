@@ -2,7 +2,8 @@
 
 What a caller may rely on:
 
-* One call is one intent under one idempotency key, however many attempts it takes. It is applied at most once.
+* One call is one intent under one idempotency key, however many attempts it takes. It is applied at most once,
+  unless it goes on for longer than the project's retention period.
 * ``Refused`` means that no attempt of this call was applied or will be. While the result of an earlier attempt is
   unknown, a refusal counts only if it rules out that attempt too; else the client keeps trying until time runs out, and
   returns ``Unknown``. One exception: ``STALE_STATE`` for a part that is back as it was within ``max_skew_ms``. A
