@@ -20,6 +20,7 @@ _FILES_MAX = 65_536
 _SWITCH_SECONDS = 0.0002
 _WORK_SECONDS = 0.02
 _REST_TIMES, _REST_SECONDS_MAX = 4, 1.0
+_GIVING_WAY_SECONDS = 20.0
 _GARBAGE_THRESHOLDS = (50_000, 20, 50)
 _LOWER_BY = 10
 """In steps of niceness. On a busy core, a thread then gets about a tenth. With the lowest priority it would get a
@@ -53,16 +54,23 @@ def resting() -> Iterator[None]:
     A low priority is not enough: a process that has just woken may have to wait until the running one has used up its
     time slice, whatever its priority. A node wakes several times for each change, and its callers would feel that.
     Where other programs keep the processors busy, the work takes longer, and so do the rests, up to a second each.
+    That ends after twenty seconds: from then on, the wait for a processor counts as rest. Otherwise the check of a
+    snapshot would fall behind a moderate load, and the log that waits for it would grow without a bound.
     """
     clock = SystemClock()
     began, is_resting = clock.monotonic(), False
+    gives_way_until = began + _GIVING_WAY_SECONDS
 
     def rest(_number: int, _frame: object) -> None:
         nonlocal began, is_resting
         if is_resting:  # the timer counts the work of other threads, too, so the signal may come again at any line here
             return
         is_resting = True
-        stand_still(min(_REST_TIMES * (clock.monotonic() - began), _REST_SECONDS_MAX))
+        worked = clock.monotonic() - began
+        if began < gives_way_until:
+            stand_still(min(_REST_TIMES * worked, _REST_SECONDS_MAX))
+        else:
+            stand_still(max(0.0, (_REST_TIMES + 1) * _WORK_SECONDS - worked))
         began = clock.monotonic()
         is_resting = False
 

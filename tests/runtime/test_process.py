@@ -65,6 +65,20 @@ def test_a_rest_is_not_begun_amid_another(monkeypatch: pytest.MonkeyPatch) -> No
     assert rests == pytest.approx([0.04, 0.04])
 
 
+def test_a_program_that_has_run_for_long_counts_its_waits_as_rest(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each turn of work takes 60 ms, of which it waits 40 for a processor."""
+    rests: list[float] = []
+    readings = iter([0.0, 0.06, 100.0, 100.06, 100.1])
+    monkeypatch.setattr("cluster.runtime.process.stand_still", rests.append)
+    monkeypatch.setattr(signal, "setitimer", lambda *_: None)
+    monkeypatch.setattr("cluster.runtime.process.SystemClock", type("Clock", (), {"monotonic": readings.__next__}))
+    with resting():
+        rest: Any = signal.getsignal(signal.SIGPROF)
+        rest(signal.SIGPROF, None)
+        rest(signal.SIGPROF, None)
+    assert rests == pytest.approx([0.24, 0.04])
+
+
 def test_a_program_rests_while_it_works(monkeypatch: pytest.MonkeyPatch) -> None:
     rests: list[float] = []
     monkeypatch.setattr("cluster.runtime.process.stand_still", rests.append)
