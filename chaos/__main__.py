@@ -240,7 +240,7 @@ def _parser() -> argparse.ArgumentParser:
     )
     option("--pairs", type=at_least_one, default=6, help="pairs of turns without and with removal")
     option("--seconds", type=positive, default=15.0, help="length of one turn")
-    option("--minutes", type=at_least_one, default=2, help="for how long the live data is watched after that")
+    option("--minutes", type=at_least_one, default=3, help="for how long the live data is watched after that")
     option("--keep", action="store_true", help="keep logs, stores and the archive")
     option = add(
         "floods", lambda o, d: floods.conduct(o.flood, o.rounds, d), "what one flood costs all other callers"

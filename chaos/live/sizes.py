@@ -10,8 +10,9 @@ from pathlib import Path
 def size_of(path: Path) -> int:
     """Bytes of a file, or of all files below a directory. Snapshots share most files with the store."""
     sizes = {}
-    for each in path.rglob("*") if path.is_dir() else [path]:
-        with suppress(FileNotFoundError):  # a node deletes some meanwhile
+    below = (Path(folder, name) for folder, _, names in os.walk(path) for name in names)
+    for each in below if path.is_dir() else [path]:
+        with suppress(FileNotFoundError):  # a node deletes files and folders meanwhile
             found = each.stat()
             sizes[found.st_ino] = found.st_size if each.is_file() else 0
     return sum(sizes.values())
