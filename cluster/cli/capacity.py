@@ -12,9 +12,9 @@ import click
 
 from cluster.cli.shared import output_option, say, show, size_text
 
-MEASURED_RATE = 576
+MEASURED_RATE = 531
 """Transitions a second of three nodes with 128 callers (`make bench`)."""
-MEASURED_PROJECT_RATE = 630
+MEASURED_PROJECT_RATE = 392
 """Transitions a second of 32 callers on one project (`make bench`)."""
 PLANNED_SHARE = 0.5
 """The part of a measured rate to plan with. The rest keeps answers quick, and lets a node catch up after a failure."""
