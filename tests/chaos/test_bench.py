@@ -333,8 +333,9 @@ def test_the_service_behind_restate_takes_the_steps_of_an_agent_in_their_order_a
 
 def test_the_core_accepts_what_it_is_measured_with(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(core, "ROUNDS", 1)
+    monkeypatch.setattr(core, "process_time", iter(range(1_000)).__next__)  # the real one may stand still for so little
     for case in (core.claims(4), core.completions(3, 20), core.many_projects(3, 5)):
-        assert len(case.entries) >= 3 and core.measured(case) > 0
+        assert len(case.entries) >= 3 and core.measured(case) == 1e6
 
 
 def test_work_that_seems_to_take_no_time_is_timed_again(monkeypatch: pytest.MonkeyPatch) -> None:
