@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-import msgspec
-
-from cluster.storage.store import Store
+from cluster.storage.store import Store, id_of_decision
 from swoosh import idempotency, submission, wal
-from swoosh.errors import UNREADABLE, Corrupt
+from swoosh.errors import Corrupt
 from swoosh.state import RemovedRecords
 
 
@@ -19,10 +17,6 @@ class StoredStep(NamedTuple):
     record: bytes
     decision: bytes
     submission: bytes | None
-
-
-class _Decided(msgspec.Struct):
-    dr_id: str
 
 
 def oldest(store: Store, project: str) -> Iterator[tuple[StoredStep, RemovedRecords]]:
@@ -38,16 +32,9 @@ def oldest(store: Store, project: str) -> Iterator[tuple[StoredStep, RemovedReco
         record, decided = wal.decode(data), store.decision_at(project, seq)
         if record.prev_record_hash != previous or decided is None:
             raise Corrupt(f"{project} seq {seq} does not continue the chain of records")
-        previous, dr_id = wal.record_hash(data), _id_of(decided)
+        previous, dr_id = wal.record_hash(data), id_of_decision(decided)
         ledger = idempotency.digest_after(ledger, record.idem_key, idempotency.entry_of(record, previous, dr_id))
         submitted = store.submission(project, seq) if record.transition_name == submission.SUBMITTED else None
         stamp_ms, state_hash = record.timestamp // 1000, record.state_post_hash
         ends = RemovedRecords(seq, record.index, stamp_ms, record.hlc, previous, dr_id, state_hash, ledger)
         yield StoredStep(data, decided, submitted), ends
-
-
-def _id_of(decided: bytes) -> str:
-    try:
-        return msgspec.json.decode(decided, type=_Decided).dr_id
-    except UNREADABLE as error:
-        raise Corrupt(f"decision record does not decode: {error}") from None

@@ -73,10 +73,15 @@ class _Noted(msgspec.Struct):
 
 
 class _Keyed(msgspec.Struct):
-    """The fields of a Decision Record that lead to the other rows of its step."""
+    """The field of a WAL record that leads to the row of its key. In a Decision Record it may be redacted."""
+
+    idem_key: str
+
+
+class _Decided(msgspec.Struct):
+    """The field of a Decision Record under which it is found."""
 
     dr_id: str
-    idem_key: str
 
 
 class FirstRecord(msgspec.Struct, frozen=True):
@@ -179,13 +184,14 @@ class Store:
         # Row by row: every later read would have to consult each deleted range, and these steps are frequent.
         start, end = layout.record(project, removal.after + 1), layout.record(project, removal.upto + 1)
         for key, data in self._rows(Family.DECISION, start, end):
-            decided = _decoded("decision record", data, _Keyed)
-            batch.delete(Family.WAL, key)
             batch.delete(Family.DECISION, key)
-            batch.delete(Family.DECISION, layout.decision(decided.dr_id))
-            entry = self.ledger(project, decided.idem_key)
+            batch.delete(Family.DECISION, layout.decision(id_of_decision(data)))
+        for key, data in self._rows(Family.WAL, start, end):
+            batch.delete(Family.WAL, key)
+            idem_key = _decoded("WAL record", data, _Keyed).idem_key
+            entry = self.ledger(project, idem_key)
             if entry is not None and entry.seq <= removal.upto:  # else it was used again after LEDGER_PRUNED
-                batch.delete(Family.LEDGER, layout.named(project, decided.idem_key))
+                batch.delete(Family.LEDGER, layout.named(project, idem_key))
         for key, _ in self._rows(Family.SUBMISSION, start, end):
             batch.delete(Family.SUBMISSION, key)
 
@@ -455,6 +461,11 @@ class Store:
             raise Corrupt("the store holds no state: it was never created, or it has lost its position")
         index, term, stamp_us, ms, counter = _APPLIED.unpack(raw)
         return Position(index, term, stamp_us), HLC(ms, counter)
+
+
+def id_of_decision(data: bytes) -> str:
+    """The id in a stored Decision Record. Raises Corrupt if it does not decode."""
+    return _decoded("decision record", data, _Decided).dr_id
 
 
 def _put_rows(batch: Batch, rows: Iterable[Row]) -> None:

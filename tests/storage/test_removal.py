@@ -82,6 +82,14 @@ def test_a_key_that_is_used_again_stays_when_its_first_record_leaves(solo):
     assert checked(solo) == 2
 
 
+def test_a_key_leaves_although_its_decision_record_has_it_redacted(solo):
+    solo.must("SETTING_SET", {"name": "redactions", "value": ["idem_key"]})
+    solo.must("CONTROL_PAUSED", {"reason": "audit"}, key="hidden")
+    assert b"hidden" not in solo.store.decision_at("atlas", 2)
+    solo.remove(2)
+    assert solo.store.ledger("atlas", "hidden") is None
+
+
 def test_a_key_is_free_in_the_very_entry_that_removes_it(solo):
     solo.tick(PERIOD_MS)
     removal = solo.document("RECORDS_REMOVED", solo.removal(1))
