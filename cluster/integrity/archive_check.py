@@ -7,6 +7,7 @@ start. Each removed task must be there as it was: the step that removed it names
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import groupby
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -61,23 +62,23 @@ class ArchiveCheck:
 
     def _check(self, project_id: str) -> None:
         gaps: list[range] = []
-        unarchived: set[int] = set()
+        removals: dict[int, bool] = {}
         tasks = _ArchivedTasks(self._folder, self._writers, project_id)
         for record in self._history(project_id, gaps):
             logged = record.logged_inputs or {}
-            if record.transition_name == "RECORDS_REMOVED" and not logged.get("archived"):
-                unarchived.add(_as(logged["seq"], int))
+            if record.transition_name == "RECORDS_REMOVED":
+                removals[_as(logged["seq"], int)] = bool(logged.get("archived"))
             elif record.transition_name == "TASKS_REMOVED" and logged.get("archived"):
                 self.tasks += tasks.check(record, _as(logged["tasks"], list[str]))
+        folder = f"{self._writers[-1].cluster_id}/{project_id}"
         for gap in gaps:
-            what = f"records {gap[0]} to {gap[-1]}"
-            if gap[-1] in unarchived:
-                self.unchecked.append(f"{what} of {project_id}, which were removed without an archive")
-            else:
-                folder = f"{self._writers[-1].cluster_id}/{project_id}"
-                self.findings.append(
-                    Finding("archive", project_id, f"{what} are missing: no file in {folder} has them")
-                )
+            for part, is_missing in _parts(gap, removals):
+                what = f"records {part[0]} to {part[-1]}"
+                if is_missing:
+                    reason = f"{what} are missing: no file in {folder} has them"
+                    self.findings.append(Finding("archive", project_id, reason))
+                else:
+                    self.unchecked.append(f"{what} of {project_id}, which were removed without an archive")
 
     def _history(self, project_id: str, gaps: list[range]) -> Iterator[WalRecord]:
         """Every record, from the archive and then from the store. Those that neither has are added to ``gaps``."""
@@ -131,6 +132,20 @@ class _ArchivedTasks:
         if record.decided_on and found not in record.decided_on.values():
             raise Corrupt(f"the archived tasks are not those that record {record.seq} has removed: {', '.join(names)}")
         return len(names)
+
+
+def _parts(gap: range, removals: dict[int, bool]) -> Iterator[tuple[range, bool]]:
+    """Split a gap into the records that the archive should have (True), and those that left without one (False).
+
+    ``removals`` says of each removal, by its last record, whether it was archived. It lacks those whose own record is
+    in a gap. These count like the next one, and as archived if they end the gap.
+    """
+    ends = {gap[-1]: True} | {seq: is_archived for seq, is_archived in removals.items() if seq in gap}
+    start = gap.start
+    for is_archived, alike in groupby(sorted(ends), ends.__getitem__):
+        stop = max(alike) + 1
+        yield range(start, stop), is_archived
+        start = stop
 
 
 def _before(first: archive.ArchivedStep) -> Links:

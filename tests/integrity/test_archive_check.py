@@ -132,6 +132,15 @@ def test_records_that_left_without_an_archive_are_no_fault_but_are_named(archive
     assert check.unchecked == ["records 10 to 11 of default, which were removed without an archive"]
 
 
+@pytest.mark.parametrize(("place", "said"), [(2, "records 7 to 9"), (3, "records 12 to 13")], ids=["before", "after"])
+def test_a_missing_file_next_to_records_that_left_without_an_archive_is_still_a_fault(archived, place, said):
+    archived.solo.remove(2)
+    archived.remove(2)
+    archived.files()[place].unlink()
+    assert f"{said} are missing" in archived.fault()
+    assert archived.check().unchecked == ["records 10 to 11 of default, which were removed without an archive"]
+
+
 def test_the_folder_of_an_erased_project_may_be_deleted(archived):
     solo = archived.solo
     solo.must("PROJECT_CREATED", {"brief": "b"}, project="atlas")
