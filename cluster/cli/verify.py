@@ -53,35 +53,54 @@ def verify(path: Path, replay: bool, base: Path | None, archive: Path | None, ou
     """
     with ExitStack() as stack:
         kv = open_store(stack, path)
-        reports = [examine(kv, packaged_chart())]
+        reports, checked, archived = [examine(kv, packaged_chart())], "state, chains, signatures", ""
+        is_sound, is_replayed = not reports[0].findings, False
         if replay or base is not None:
-            start = base or _own_base(path, kv)
-            earlier = open_store(stack, start) if start is not None else None
-            reports.append(examine_replay(kv, packaged_chart(), earlier, audited=True))
-            if (after := reports[1].replay_start) and output != "json":
-                say(_start_of_replay(after, start, Store(kv).erased_at))
-        is_replayed, archived = len(reports) > 1 and not reports[1].unchecked, ""
-        if archive is not None and not reports[0].findings:
-            found = subject(kv, packaged_chart())
-            if archive.resolve().name == found.cluster_id and not (archive / found.cluster_id).exists():
-                fail(f"{archive} is one cluster's part of the archive; name the folder above it")
-            check = ArchiveCheck(found, DiskFolder(archive))
-            with in_one_line():
-                check.run()
+            reports.append(_replay(stack, kv, base or _own_base(path, kv), is_quiet=output == "json"))
+            is_replayed = not reports[-1].unchecked
+        if is_sound and archive is not None:
+            check = _check_archive(kv, archive)
             reports.append(Report(reports[0].index, tuple(check.findings[:FINDINGS_MAX]), tuple(check.unchecked)))
             archived = f"; the archive has the {check.records} records and {check.tasks} tasks before those"
-        elif not reports[0].findings and (removed := _removed(kv)):
-            note = f"{removed} records that have left the nodes; if they were archived, name the folder with --archive"
-            reports[0] = replace(reports[0], unchecked=(*reports[0].unchecked, note))
-        seen = "" if any(report.findings for report in reports) else _seen(kv) + archived
+        elif is_sound:
+            reports[0] = _with_removed_unchecked(reports[0], kv)
+        is_verified = not any(report.findings for report in reports)
+        if is_verified:
+            checked += f"{', replay' if is_replayed else ''} of {_seen(kv)}{archived}"
     if output == "json":
         print_json(reports)
     else:
-        _print(reports, f"state, chains, signatures{', replay' if is_replayed else ''} of {seen}")
-    if not seen:
+        _print(reports, checked)
+    if not is_verified:
         raise click.exceptions.Exit(1)
     if base is not None and not is_replayed:
         fail(f"nothing was replayed from {base}")
+
+
+def _replay(stack: ExitStack, kv: KeyValue, base: Path | None, *, is_quiet: bool) -> Report:
+    """Apply the log again, from ``base`` or from its beginning."""
+    earlier = open_store(stack, base) if base is not None else None
+    report = examine_replay(kv, packaged_chart(), earlier, audited=True)
+    if report.replay_start and not is_quiet:
+        say(_start_of_replay(report.replay_start, base, Store(kv).erased_at))
+    return report
+
+
+def _check_archive(kv: KeyValue, folder: Path) -> ArchiveCheck:
+    found = subject(kv, packaged_chart())
+    if folder.resolve().name == found.cluster_id and not (folder / found.cluster_id).exists():
+        fail(f"{folder} is one cluster's part of the archive; name the folder above it")
+    check = ArchiveCheck(found, DiskFolder(folder))
+    with in_one_line():
+        check.run()
+    return check
+
+
+def _with_removed_unchecked(report: Report, kv: KeyValue) -> Report:
+    if not (removed := _removed(kv)):
+        return report
+    note = f"{removed} records that have left the nodes; if they were archived, name the folder with --archive"
+    return replace(report, unchecked=(*report.unchecked, note))
 
 
 def _own_base(path: Path, kv: KeyValue) -> Path | None:
