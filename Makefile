@@ -64,8 +64,8 @@ demo-dashboards: $(STAMP) ## Run three busy nodes, with Prometheus alerts and Gr
 PYTEST = $(BIN)/python -m pytest --continue-on-collection-errors -o cache_dir=.pytest_cache/$@ \
   $(if $(FAILED),--last-failed,--cache-clear)
 # Slow tests often wait, so there are more workers than cores. The tests of a file share a worker, and so their nodes.
-WORKERS ?= 3
-SLOW_TESTS = $(PYTEST) -n $(WORKERS) --dist loadfile --ignore tests/real_agents
+USUAL_WORKERS = 3
+SLOW_TESTS = $(PYTEST) -n $(or $(WORKERS),$(USUAL_WORKERS)) --dist loadfile --ignore tests/real_agents
 
 .PHONY: test
 test: $(STAMP) ## Run the fast tests; about five minutes on two cores (FAILED=1 repeats those that failed)
@@ -76,12 +76,12 @@ test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and
 	@$(SLOW_TESTS) -m 'system and not extended'
 
 .PHONY: test-extended
-test-extended: WORKERS = 0
+test-extended: USUAL_WORKERS = 0
 test-extended: $(STAMP) ## Run the tests that are too expensive for CI, one at a time (FAILED=1, WORKERS=)
 	@$(SLOW_TESTS) -m extended --ignore tests/ecosystems
 
 .PHONY: test-all
-test-all: ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, AGENTS=)
+test-all: ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, WORKERS=, AGENTS=)
 	@$(PYTHON) .ci/steps.py $(if $(FAILED),--failed) \
 	  $(foreach target,venv test-tools check check-js test test-system test-extended test-ecosystems test-agents sim,'make $(target)') \
 	  'make sim-agents SEEDS=30' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants'
