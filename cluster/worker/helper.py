@@ -179,14 +179,15 @@ class Helper:
         remote, kind = GitRemote(home.git_folder, home.remote or "origin"), access.only_pull_requests
         connection = await self._connect(remote, access)
         forge, issues = connection.forge, list[IssueSync]()
+        delivery = Delivery(forge.kind.value, reopens=True) if kind else Delivery(forge.kind.value, stacks=True)
+        delivering = merger(forge=forge, delivery=delivery)
         if kind is None:
             found = await discovery.check_rights(connection)
             await discovery.check_push(connection, (await board.read()).rules.base, self.clock)
             await discovery.create_label(connection, found)
-            issues.append(IssueSync(board, forge, self.clock, board.tell, label=LABEL))
+            issues.append(IssueSync(board, forge, self.clock, board.tell, has_arrived=delivering.has_arrived, label=LABEL))
         board.tell(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
-        delivery = Delivery(forge.kind.value, reopens=True) if kind else Delivery(forge.kind.value, stacks=True)
-        await until_one_ends(merger(forge=forge, delivery=delivery).run(), *(each.run() for each in issues))
+        await until_one_ends(delivering.run(), *(each.run() for each in issues))
 
     async def _connect(self, remote: GitRemote, access: ForgeAccess) -> Connection:
         """With ``--pull-requests``, the token is for the host of any project. It may lack the right to push."""

@@ -4,6 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from cluster.agents.interfaces import RemoteAway
 from cluster.agents.policy.forge.issue_tasks import CLOSED, REOPENED
 from cluster.agents.policy.forge.issues import BACKLOG, GONE
 from cluster.agents.policy.forge.polling import WRITES_AT_ONCE
@@ -215,6 +216,26 @@ def test_closing_drops_a_task_with_a_pull_request_unless_that_is_merged(followed
     followed.forge.close("grace", 1)
     followed.wait(15)
     assert followed.task().state == state
+
+
+def test_closing_keeps_a_task_whose_change_a_bot_has_pushed(followed):
+    followed.deliver()
+    followed.has_arrived.return_value = True
+    followed.forge.close("grace", 1)
+    followed.wait()
+    assert followed.task().state == "ACCEPTED"
+
+
+def test_closing_drops_a_delivered_task_only_when_the_base_branch_can_be_read(followed):
+    followed.deliver()
+    followed.has_arrived.side_effect = RemoteAway("origin does not answer")
+    followed.forge.close("grace", 1)
+    followed.wait(15)
+    assert followed.task().state == "ACCEPTED"
+    assert "unknown whether the base branch has its work: origin does not answer" in followed.said[-1]
+    followed.has_arrived.side_effect = None
+    followed.wait()
+    assert followed.task().state == "DROPPED"
 
 
 def delivered_for_a_stranger(site):

@@ -5,6 +5,7 @@ tests/agents/test_pull_actions.py sends the same actions through a pull request.
 
 import subprocess
 from typing import NamedTuple
+from unittest.mock import AsyncMock
 
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
@@ -76,7 +77,8 @@ class Project:
     async def issue(self, deed, *words):
         said = []
         self.forge.open_issue("grace", TASK, labels=["swoosh"])
-        sync = IssueSync(self.board, self.forge.client("ada"), SystemClock(), said.append)
+        never = AsyncMock(return_value=False)
+        sync = IssueSync(self.board, self.forge.client("ada"), SystemClock(), said.append, has_arrived=never)
         await sync.catch_up()
         self.forge.pass_time(120)
         getattr(self.forge, deed)("grace", 1, *words)

@@ -6,6 +6,7 @@ The forge's client and the rules of the board are the real ones. Only the way to
 import asyncio
 from functools import cache
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 from chaos.simulation.virtual_time import VirtualLoop
 from chaos.workload.solo import Solo, the_chart
@@ -35,6 +36,7 @@ class Site(SystemClock):
         said: what the helpers have said.
         sent: the transitions that helpers have proposed.
         repository: the address that the project has for it.
+        has_arrived: stands in for the merger's look at the base branch.
         unanswered: how many of the helpers' next steps take effect without an answer.
     """
 
@@ -45,6 +47,7 @@ class Site(SystemClock):
         self.forge.step_ms = 0
         self.said, self.sent, self.running, self.listeners = [], [], [], []
         self.repository, self.unanswered = self.forge.remote, 0
+        self.has_arrived = AsyncMock(return_value=False)
 
     def __enter__(self):
         return self
@@ -70,7 +73,8 @@ class Site(SystemClock):
     # --- helpers ------------------------------------------------------------------------------------------------------
 
     def helper(self, user="ada", client=None):
-        return IssueSync(_Board(self), client or self.forge.client(user), self, self.said.append)
+        forge = client or self.forge.client(user)
+        return IssueSync(_Board(self), forge, self, self.said.append, has_arrived=self.has_arrived)
 
     def start(self, user="ada", client=None):
         sync = self.helper(user, client)

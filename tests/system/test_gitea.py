@@ -185,3 +185,21 @@ def test_the_commands_of_the_manual_lead_to_pull_requests_and_nothing_sees_the_t
     assert {each.name for each in seen.iterdir()} == {"agent", "reviewer", "check", "hooks"}
     assert "SWOOSH_TASK_ID=issue" in (seen / "agent").read_text(errors="replace")
     assert ada.tries(f"grep -rlF -- {token} {tmp_path}").stdout == "", "nobody saw it, and it is on no disk"
+
+
+@pytest.mark.extended
+def test_a_squash_that_a_bot_pushes_merges_its_task_although_it_closes_the_issue(machine):
+    gitea = shared_gitea()
+    atlas = gitea.new_repository(private=True)
+    pushed, unwanted = (atlas.open_issue("grace", title, "Please.", ["swoosh"]) for title in ("Parse", "Count"))
+    ada, bot = machine("ada", work='echo done > "$SWOOSH_TASK_ID.txt"'), machine("grace")
+    ada.clone(atlas.remote, atlas.remote_of("ada"))
+    ada.starts("swoosh up --forge --agent claude --count 2", GITEA_TOKEN=gitea.new_token("ada"))
+    until("both pull requests", lambda: len(atlas.pulls()) == 2, ada)
+
+    bot.clone(atlas.remote_of("grace"))
+    bot.sh(f"git merge --squash origin/swoosh/tasks/issue-{pushed} && git commit -m 'Closes #{pushed}' && git push")
+    atlas.close("grace", unwanted)
+    until("closed pull requests", lambda: {each["state"] for each in atlas.pulls()} == {"closed"}, ada)
+    assert not atlas.is_open(pushed)
+    assert ada.states() == {f"issue-{pushed}": "MERGED", f"issue-{unwanted}": "DROPPED"}

@@ -19,6 +19,7 @@ from cluster.agents.actions.relaying import relay_steering
 from cluster.agents.forges.comment_claims import CommentClaims
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable
 from cluster.agents.forges.issue_reader import IssueReader
+from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.dropping import all_waiting_for, drop_warning
 from cluster.agents.policy.forge import issues, status_comment
 from cluster.agents.policy.forge.comments import person
@@ -98,13 +99,22 @@ class IssueSync:
     Args:
         board: its key needs the role proposer:execution.
         say: is told of each trouble once, and of its end.
+        has_arrived: as ``Merger.has_arrived``.
         label: releases an issue as a task.
     """
 
     def __init__(
-        self, board: Board, forge: Forge, clock: Clock, say: Callable[[str], None], *, label: str = "swoosh"
+        self,
+        board: Board,
+        forge: Forge,
+        clock: Clock,
+        say: Callable[[str], None],
+        *,
+        has_arrived: Callable[[str, BoardTask], Awaitable[bool]],
+        label: str = "swoosh",
     ) -> None:
         self._board, self._forge, self._clock, self._say = board, forge, clock, say
+        self._has_arrived = has_arrived
         self._reader = IssueReader(forge, clock, label)
         self._claims = CommentClaims(board, forge.kind.value, clock)
         self._followed: dict[int, _Followed] = {}
@@ -241,10 +251,21 @@ class IssueSync:
             return
         task = board.tasks.get(issue.name)
         view = await self._reader.view(issue.number, task)
-        issue.is_pull_merged = bool(task and issues.depends_on_merge(view, task) and await self._reader.is_merged(task))
+        issue.is_pull_merged = bool(
+            task and issues.depends_on_merge(view, task) and await self._is_merged(issue.name, task)
+        )
         if view and view.has_news_since(issue.view):
             self._news_at = self._clock.monotonic()
         issue.view, issue.is_outdated, issue.read_in_pass, issue.settled_for = view, False, self._passes, None
+
+    async def _is_merged(self, name: str, task: BoardTask) -> bool:
+        """A bot that pushes a squash closes the issue with that commit's message, and never merges the pull request."""
+        if await self._reader.is_merged(task):
+            return True
+        try:
+            return await self._has_arrived(name, task)
+        except (RepositoryError, OSError) as error:
+            raise ForgeError(f"it is unknown whether the base branch has its work: {error}") from error
 
     # --- steps on the board -------------------------------------------------------------------------------------------
 

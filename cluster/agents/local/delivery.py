@@ -86,7 +86,11 @@ class Deliverer:
                 forge=forge,
                 tells_news=False,
             )
-            self._issues = IssueSync(self._board, forge, self._clock, self._say, label=LABEL) if forge else None
+            self._issues = (
+                IssueSync(self._board, forge, self._clock, self._say, has_arrived=merger.has_arrived, label=LABEL)
+                if forge
+                else None
+            )
             if compare_first and self._issues:
                 await self._issues.catch_up()
             if compare_first and (forge or self._use.options.wanted is False):  # tasks may wait for what is over now

@@ -48,7 +48,7 @@ from cluster.runtime.clock import Bell, Clock
 from cluster.runtime.together import end_all
 from swoosh.client import Unavailable
 from swoosh.client.tasks import QUIET
-from swoosh.state import Delivery, MergeWarning, TaskRules, TaskState
+from swoosh.state import BoardTask, Delivery, MergeWarning, TaskRules, TaskState
 
 LOOK_SECONDS = 5.0
 REMOTE_LOOK_SECONDS = 60.0
@@ -181,6 +181,15 @@ class Merger:
         await self._work()
         if self._role is _Role.DELIVERS:  # a delivery may have found a request that has ended
             await self._watcher.catch_up()
+
+    async def has_arrived(self, name: str, task: BoardTask) -> bool:
+        """Whether the base branch has the change of a task's open pull request, however it got there.
+
+        Raises:
+            RepositoryError, OSError: the branch cannot be read.
+            Unavailable: no node answered in time.
+        """
+        return self._forge is not None and task.is_delivered and await self._watcher.has_arrived(name, task)
 
     async def _follow_changes(self) -> None:
         """Work whenever something has changed, until the rules give this merger another role."""

@@ -121,6 +121,10 @@ class PullWatcher:
         self._is_cluster_away = False
         return has_recovered
 
+    async def has_arrived(self, name: str, task: BoardTask) -> bool:
+        """Whether the base branch has all of a delivered task's change now."""
+        return await self._merges.has_arrived(name, task, await self._base.sync())
+
     async def _pass(self, board: Seen, queue: MergeQueue) -> None:
         followed = _followed(board)
         numbers = {task.pull_request.number for task in followed.values() if task.pull_request}

@@ -82,9 +82,9 @@ def steps(
 ) -> Iterator[Step]:
     """The steps that are due for an issue and its task, the most urgent first.
 
-    ``view`` is None if the issue was deleted or moved. ``is_pull_merged`` says that the forge has merged the task's
-    pull request; closing and reopening then wait until the board has that merge. Each closing drops a task only once,
-    so a person can retry it on the board.
+    ``view`` is None if the issue was deleted or moved. ``is_pull_merged`` says that the task's pull request is merged,
+    by the forge or by a push of its change; closing and reopening then wait until the board has that merge. Each
+    closing drops a task only once, so a person can retry it on the board.
     """
     if task is None:
         if view and view.is_released and not view.counts_as_closed(None):
