@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from functools import partial
 from itertools import islice, takewhile
 from typing import Any, NamedTuple, TypeVar
 
@@ -26,8 +27,9 @@ from cluster.storage.store import Store
 from swoosh import limits, retention, state, wal
 from swoosh.entry import ProposalItem
 from swoosh.hlc import HLC
+from swoosh.machine import Applied, Machine
 from swoosh.outcome import Accepted, Answer, Refused
-from swoosh.proposal import STEWARD_KEY, to_sent
+from swoosh.proposal import CLUSTER, STEWARD_KEY, to_sent
 from swoosh.regions.task_removal import removable
 from swoosh.settings import DAY_MS
 from swoosh.state import Project, ProjectRegions, RetentionPolicy
@@ -78,6 +80,8 @@ class Remover:
         self.counts = Counter(records_removed=0, tasks_removed=0)
         self._failure: str | None = None
         self._held: dict[str, str] = {}
+        self._watched: set[str] = set()
+        """The projects that may have a period. The others cost nothing until a step gives them one."""
         self._looks: dict[str, _Look] = {}
         self._archived: dict[str, int] = {}
         """The last record of each project that this leader has archived and not removed yet."""
@@ -95,21 +99,41 @@ class Remover:
         self._failure = reason
 
     async def run(self, leadership: Leadership) -> None:
-        """Look at all projects in turn, until cancelled."""
+        """Look at the projects that have a period in turn, until cancelled."""
+        on_applied = partial(self._on_applied, leadership.machine)
+        leadership.on_applied.append(on_applied)
+        self._watched = set(leadership.machine.project_ids())
         try:
             while True:
-                for number, project_id in enumerate(leadership.machine.project_ids()):
-                    if number % SWEEP_PROJECTS == 0:
-                        await leadership.clock.sleep(SWEEP_SECONDS)
+                await leadership.clock.sleep(SWEEP_SECONDS)
+                for number, project_id in enumerate(sorted(self._watched - {CLUSTER}), 1):
                     if leadership.caught_up:
                         await self._look_at(leadership, project_id)
+                    if number % SWEEP_PROJECTS == 0:
+                        await leadership.clock.sleep(SWEEP_SECONDS)
                 self._failure = None
         finally:
+            leadership.on_applied.remove(on_applied)
             self._held, self._looks, self._archived = {}, {}, {}
 
+    def _on_applied(self, machine: Machine, applied: Applied) -> None:
+        for record, _ in applied.records:
+            if record.transition_name == "CLUSTER_RETENTION_SET":
+                self._watched = set(machine.project_ids())
+            elif record.transition_name == "RETENTION_SET" or record.seq == 1:
+                self._watched.add(record.project)
+
+    def _policy(self, leadership: Leadership, project_id: str) -> RetentionPolicy:
+        """This reads one row. A project that is read whole stays in memory."""
+        regions = ProjectRegions(retention=self._store.retention(project_id))
+        if retention.erasure_of(regions):
+            return retention.KEEP_EVERYTHING
+        return retention.policy_of(leadership.registry.cluster, regions)
+
     async def _look_at(self, leadership: Leadership, project_id: str) -> None:
-        policy, look = _policy(leadership, project_id), self._looks.get(project_id)
+        policy, look = self._policy(leadership, project_id), self._looks.get(project_id)
         if not policy.period_ms:
+            self._watched.discard(project_id)
             self._held.pop(project_id, None)
             return
         if look is not None and look.policy == policy and leadership.now_ms < look.at_ms:
@@ -201,13 +225,6 @@ class Remover:
             await leadership.clock.sleep(RETRY_MS / 1000)  # or every project would be read for nothing
             raise _Held("the archive cannot be written")
         exits.failpoint("retention.archived")
-
-
-def _policy(leadership: Leadership, project_id: str) -> RetentionPolicy:
-    regions = _project(leadership, project_id).regions
-    if not isinstance(regions, ProjectRegions) or retention.erasure_of(regions):
-        return retention.KEEP_EVERYTHING
-    return retention.policy_of(leadership.registry.cluster, regions)
 
 
 def _project(leadership: Leadership, project_id: str) -> Project:

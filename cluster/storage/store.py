@@ -352,13 +352,14 @@ class Store:
 
     def removed(self, project_id: str) -> RemovedRecords | None:
         """Up to where a project's records are removed; None while it has them all. It reads only one row."""
-        return self._retention(project_id).removed or None
+        return self.retention(project_id).removed or None
 
     def erasure(self, project_id: str) -> Erasure | None:
         """Who has erased a project, and when; None if nobody has. It reads only one row."""
-        return self._retention(project_id).erasure or None
+        return self.retention(project_id).erasure or None
 
-    def _retention(self, project_id: str) -> Retention:
+    def retention(self, project_id: str) -> Retention:
+        """A project's own period, and what has left it. It reads only one row."""
         found = self._get(*layout.row((project_id, "retention")))
         return Retention() if found is None else _decoded("retention", found, Retention)
 

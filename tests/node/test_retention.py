@@ -2,6 +2,7 @@
 
 import errno
 import json
+from unittest.mock import Mock
 
 import pytest
 
@@ -16,8 +17,10 @@ from cluster.providers.outbox import DeliveryResult, Outbox
 from cluster.providers.remover import Remover
 from cluster.runtime import exits
 from cluster.storage.archive import MemoryFolder
+from cluster.storage.store import Store
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
+from swoosh.state import Retention
 from tests.helpers.group import Group, accepted
 
 PERIOD = 2.0
@@ -100,6 +103,24 @@ def test_nothing_is_removed_unless_a_period_is_set(site):
     site.group.run(2 * PERIOD)
     assert site.kept() == before
     assert not site.folder.files
+
+
+def test_a_project_without_a_period_is_read_neither_whole_nor_again(site, monkeypatch):
+    accepted(site.group.propose(site.leader.name, site.group.create("atlas")))
+    site.group.run(PERIOD)
+    monkeypatch.setattr(remover, "_project", whole := Mock())
+    monkeypatch.setattr(Store, "retention", row := Mock(return_value=Retention()))
+    site.group.run(2 * PERIOD)
+    assert not (whole.called or row.called)
+
+
+@pytest.mark.parametrize("is_period_first", [True, False])
+def test_the_period_of_the_cluster_applies_to_projects_from_before_and_after_it(site, is_period_first):
+    steps = [site.set_period, lambda: accepted(site.group.propose(site.leader.name, site.group.create("atlas")))]
+    for step in steps if is_period_first else reversed(steps):
+        step()
+        site.group.run(PERIOD / 2)
+    site.group.run_until(lambda: site.leader.node.store.removed("atlas"), 2 * PERIOD)
 
 
 def test_records_stay_for_the_period_and_then_the_project_comes_to_rest(site):
