@@ -185,7 +185,9 @@ class Helper:
             found = await discovery.check_rights(connection)
             await discovery.check_push(connection, (await board.read()).rules.base, self.clock)
             await discovery.create_label(connection, found)
-            issues.append(IssueSync(board, forge, self.clock, board.tell, has_arrived=delivering.has_arrived, label=LABEL))
+            issues.append(
+                IssueSync(board, forge, self.clock, board.tell, has_arrived=delivering.has_arrived, label=LABEL)
+            )
         board.tell(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
         await until_one_ends(delivering.run(), *(each.run() for each in issues))
 

@@ -245,11 +245,12 @@ class Group(Hosts[NodeHost]):
         )
         return self.people.item(self._now(document))
 
-    def command(self, name: str, transition: str, inputs: dict[str, Any]) -> ProposalItem:
-        """A command on @cluster as this node has applied it."""
-        held = self.node(name).machine.project(CLUSTER)
+    def command(self, name: str, transition: str, inputs: dict[str, Any], project: str = CLUSTER) -> ProposalItem:
+        """A command on @cluster, or on another project, as this node has applied it."""
+        held = self.node(name).machine.project(project)
         assert held is not None
-        return self.people.item(self._now(self.people.document(transition, inputs, head=held.state_hash)))
+        document = self.people.document(transition, inputs, project=project, head=held.state_hash)
+        return self.people.item(self._now(document))
 
     def _now(self, document: dict[str, Any]) -> dict[str, Any]:
         """Set the signers' clock to the current virtual time."""

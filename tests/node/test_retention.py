@@ -123,6 +123,14 @@ def test_the_period_of_the_cluster_applies_to_projects_from_before_and_after_it(
     site.group.run_until(lambda: site.leader.node.store.removed("atlas"), 2 * PERIOD)
 
 
+def test_a_period_of_its_own_applies_to_a_project_that_had_none(site):
+    site.group.run(PERIOD)
+    inputs = {"period_ms": int(PERIOD * 1000), "allow_short": True}
+    name = site.leader.name
+    accepted(site.group.propose(name, site.group.command(name, "RETENTION_SET", inputs, DEFAULT_PROJECT)))
+    site.group.run_until(lambda: site.leader.node.store.removed(DEFAULT_PROJECT), 2 * PERIOD)
+
+
 def test_records_stay_for_the_period_and_then_the_project_comes_to_rest(site):
     site.set_period()
     sent = site.group.load(site.leader.name)
