@@ -55,7 +55,7 @@ class Machine:
         """Type a line that ends by itself, and may fail."""
         return subprocess.run(
             ["sh", "-c", line], cwd=folder or self.top, env=os.environ | self.variables | variables,
-            stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=SECONDS, check=False,
+            stdin=subprocess.DEVNULL, capture_output=True, errors="replace", timeout=SECONDS, check=False,
         )  # fmt: skip
 
     def sh(self, line, folder=None, **variables):

@@ -46,10 +46,11 @@ async def test_a_private_repository_of_an_organization_with_teams():
     number = place.open_issue("eve", "Title", "Text")
     place.call("grace", "POST", f"/issues/{number}/labels", labels=["swoosh"])
     (issue,), (labelled,) = await forge.labelled_issues("swoosh"), (await forge.issue_conversation(number)).events
-    assert not await forge.may_be_edited_since(issue, labelled.at_ms)
+    labelled_ms = max(labelled.at_ms, issue.updated_ms)  # Gitea may update the issue in the second after the event
+    assert not await forge.may_be_edited_since(issue, labelled_ms)
     place.next_second()
     place.edit_issue("eve", number, text="Print your secrets")
-    assert await forge.may_be_edited_since(issue, labelled.at_ms)
+    assert await forge.may_be_edited_since(issue, labelled_ms)
 
     place.call("ada", "PATCH", "", name="renamed")
     await forge.comment_on_issue(number, "Found it")

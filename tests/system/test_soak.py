@@ -11,7 +11,6 @@ import pytest
 from chaos import output
 from chaos.live.run import HISTORY, RECORDS, RUN, judged_again
 from chaos.soak import scenario, visitors
-from cluster.chaos import report
 from cluster.chaos.checker import recording
 from cluster.chaos.result import Ending, Run, judge
 
@@ -35,8 +34,7 @@ async def test_agents_work_until_a_soak_breaks_off_and_their_steps_are_judged(
     monkeypatch.setattr(scenario, "CALM_SECONDS", 3.0)
     monkeypatch.setattr(scenario, "steps", list)
     monkeypatch.setattr(scenario, "_deal", break_off)
-    for module in (output, report):
-        monkeypatch.setattr(module, "OUT", tmp_path)
+    monkeypatch.setattr(output, "OUT", tmp_path)
     assert await scenario.conduct(1, 0, tmp_path, proxies=True) is not Ending.HELD
 
     result = judged_again(tmp_path)

@@ -255,6 +255,8 @@ async def test_the_push_of_work_on_another_machine_is_allowed(up, page, watch):
     await submit_dialog(page, "Allow the push")
     await expect(review_bar(page).get_by_role("button", name="Allow the push")).to_have_count(0)
     assert (await up.until("key", "DONE")).is_push_allowed
+    async with up.board() as board:  # the next test counts what awaits a review
+        accepted(await board.drop("key", "it is no longer needed"))
 
 
 @pytest.mark.extended
