@@ -84,7 +84,7 @@ test-extended: $(STAMP) ## Run the tests that are too expensive for CI, one at a
 test-all: ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, WORKERS=, AGENTS=)
 	@$(PYTHON) .ci/steps.py $(if $(FAILED),--failed) \
 	  $(foreach target,venv test-tools check check-js test test-system test-extended test-ecosystems test-agents sim,'make $(target)') \
-	  'make sim-agents SEEDS=30' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants'
+	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants'
 
 TOOLS       := $(HOME)/.cache/swoosh-test-tools
 NPM_INSTALL := npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix
