@@ -124,7 +124,7 @@ class Remover:
                 self._watched.add(record.project)
 
     def _policy(self, leadership: Leadership, project_id: str) -> RetentionPolicy:
-        """This reads one row. A project that is read whole stays in memory."""
+        """The policy in force. It reads only one row, because `_project` would keep the whole project in memory."""
         regions = ProjectRegions(retention=self._store.retention(project_id))
         if retention.erasure_of(regions):
             return retention.KEEP_EVERYTHING

@@ -259,7 +259,10 @@ class IssueSync:
         issue.view, issue.is_outdated, issue.read_in_pass, issue.settled_for = view, False, self._passes, None
 
     async def _is_merged(self, name: str, task: BoardTask) -> bool:
-        """A bot that pushes a squash closes the issue with that commit's message, and never merges the pull request."""
+        """Whether the task's pull request is merged, or its change has reached the base branch in another way.
+
+        A bot that pushes a squash closes the issue with that commit's message, and never merges the pull request.
+        """
         if await self._reader.is_merged(task):
             return True
         try:
