@@ -46,6 +46,8 @@ def worker() -> None:
 @project_option
 @click.option("--asset", "wanted", multiple=True, metavar="NAME:KIND:UNITS", help="An asset to create; repeatable.")
 @click.option("--assets", help='The same as {"assets": [{"name", "kind", "units"}]}, or @FILE.')
+@click.option("--no-assets", is_flag=True, help="Confirm that the project needs no assets.")
+@click.option("--follow", is_flag=True, help="With --no-assets: keep running, and confirm each later version too.")
 @click.option("--teardown", is_flag=True, help="Remove the environment instead.")
 @click.option(
     "--patience",
@@ -61,6 +63,8 @@ def provision(
     project: str,
     wanted: tuple[str, ...],
     assets: str | None,
+    no_assets: bool,
+    follow: bool,
     teardown: bool,
     patience: float,
     key: Key,
@@ -71,14 +75,26 @@ def provision(
     else 1.
     """
     from cluster.runtime.clock import SystemClock
-    from cluster.worker.provision import Provisioning, Removal
+    from cluster.worker.provision import NoAssets, Provisioning, Removal
 
-    builds = None if teardown else Provisioning(_allocation(wanted, assets), patience, SystemClock(), say)
-    _work(connection, key, project, lambda _: builds or Removal())
+    if no_assets and (wanted or assets or teardown):
+        raise click.UsageError("--no-assets cannot be combined with --asset, --assets or --teardown")
+    if follow and not no_assets:
+        raise click.UsageError("--follow needs --no-assets: the leader itself keeps assets ready for later versions")
+    decider: Decider
+    if no_assets:
+        decider = NoAssets(project, follow=follow)
+    elif teardown:
+        decider = Removal()
+    else:
+        decider = Provisioning(_allocation(wanted, assets), patience, SystemClock(), say)
+    _work(connection, key, project, lambda _: decider)
 
 
 def _allocation(wanted: tuple[str, ...], assets: str | None) -> Allocation:
     """The assets in the options."""
+    if not wanted and not assets:
+        raise click.UsageError("name the assets with --asset NAME:KIND:UNITS, or say --no-assets")
     document = read_object(assets, "--assets") if assets else {"assets": []}
     for text in wanted:
         name, _, rest = text.partition(":")

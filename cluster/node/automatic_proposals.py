@@ -19,6 +19,7 @@ from math import inf
 from typing import Any, NamedTuple
 
 from cluster.node.automatic_votes import is_present, profiles
+from cluster.providers.environment import is_from_receiver
 from cluster.providers.provider import Leadership
 from cluster.providers.whoosh_settings import PREFIX
 from cluster.runtime.clock import Bell
@@ -46,7 +47,7 @@ GAP_MS = 1_500
 
 class ProjectSummary(NamedTuple):
     """The few values that show quickly whether a duty can be due. ``health`` comes from the newest fact, if there is
-    one."""
+    one that concerns the environment."""
 
     regions: ProjectRegions
     licensed: bool
@@ -67,11 +68,15 @@ def _no_inputs(_: ProjectRegions, __: Machine) -> dict[str, Any]:
 
 
 def _health_is_news(seen: ProjectSummary) -> bool:
-    """Whether the environment is green, and that changes the phase or the content for which it was found healthy. What
-    an operator took out of service stays so."""
+    """Whether the environment is healthy, and that changes the phase or the content for which it was found healthy.
+    What an operator took out of service stays so."""
     held, pinned = seen.regions.environment, seen.regions.ingestion.content_hash
+    if not pinned or held.withdrawn_by:
+        return False
+    if seen.health is None:  # without assets and without a report, nothing can keep it out of service
+        return held.phase == "DEGRADED" and not held.assets
     in_phase = held.phase in ("HEALTHCHECK", "DEGRADED") or (held.phase == "READY" and held.basis != pinned)
-    return bool(pinned) and seen.health == "green" and in_phase and not held.withdrawn_by
+    return seen.health == "green" and in_phase
 
 
 def _council_sits(seen: ProjectSummary) -> bool:
@@ -201,8 +206,7 @@ class AutomaticProposals:
         if project.regions.lifecycle.phase == "TERMINATED":
             return
         self._note_hold(project)
-        health = self._machine.registry.fact("health", project_id)
-        seen = ProjectSummary(project.regions, licensed, None if health is None else health.body["status"])
+        seen = ProjectSummary(project.regions, licensed, self._health(project_id, project.regions))
         for duty in DUTIES:
             if duty.may_be_due(seen) and (self._boots_default or not self._is_default_boot(project_id, duty)):
                 inputs = duty.inputs(seen.regions, self._machine)
@@ -217,6 +221,14 @@ class AutomaticProposals:
             yield from self._if_accepted(project, "COUNCIL_PROFILES_LOADED", inputs)
         for role, claimant in self._claims_of_lost_agents(seen.regions):
             yield from self._if_accepted(project, "COUNCIL_ROLE_RELEASED", {"role": role}, behalf=claimant)
+
+    def _health(self, project_id: str, regions: ProjectRegions) -> str | None:
+        """The last reported health. What the receiver said does not concern a project without assets."""
+        registry = self._machine.registry
+        fact = registry.fact("health", project_id)
+        if fact is None or (not regions.environment.assets and is_from_receiver(registry, fact)):
+            return None
+        return str(fact.body["status"])
 
     def _is_default_boot(self, project_id: str, duty: Duty) -> bool:
         """Whether this duty boots ``default``. In a development cluster the first caller does that, as the v1.0.0 guide

@@ -7,13 +7,15 @@ leader can continue at the same point, and a receiver that knows the name does n
 and the log index at which the step was committed: a receiver refuses calls that are older than any it has seen
 (docs/reference/effect-hooks.md).
 
+The receiver is asked only about the health of assets. A project without assets is none of its business.
+
 No answer means "unknown", and an answer outside the protocol is an error; neither counts as progress. This module must
 never decide to provision or revert something: proposers sign those decisions.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from typing import Any, Literal, TypeVar
 from urllib.parse import quote
@@ -29,7 +31,9 @@ from cluster.runtime import exits
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import AtLeastOne, SealedFile
 from swoosh import canonical
+from swoosh.catalog import Registry
 from swoosh.errors import UNREADABLE
+from swoosh.facts import Known
 from swoosh.guards import asset_in_flight
 from swoosh.hashing import digest
 from swoosh.inputs import Count, check_hashes
@@ -43,13 +47,18 @@ PROJECTS_AT_A_LOOK = 200
 AGAIN_SECONDS = 1.0
 """The pause after "still in progress", and after a receipt that did not get into the log."""
 FACT_LIFE_MS = 120_000
+WITHDRAWN_FACT_LIFE_MS = 1_000
+"""A fact cannot be deleted. To withdraw one, the leader reports it again with this short life."""
 LOOKS_UNTIL_BELIEVED = 3
 """A changed health must be seen this many times in a row before it is reported, so that short changes are ignored."""
 
 _ANSWERS = {"REQUESTED": "ENVIRONMENT_EFFECT_CONFIRMED", "REVERTING": "ENVIRONMENT_EFFECT_REVERTED"}
 _ACTIONS = {"REQUESTED": "provision", "REVERTING": "revert"}
+_CHECKED_PHASES = ("HEALTHCHECK", "READY", "DEGRADED")
 
 T = TypeVar("T")
+Job = Callable[[Leadership, str], Awaitable[float]]
+"""Does something for one project, and returns the seconds until it may be due again."""
 
 
 class Hook(System, frozen=True):
@@ -132,7 +141,7 @@ class Environments:
             regions = _alive(leadership, project_id)
             due = {
                 f"effect of {project_id}": self._effect if regions and asset_in_flight(regions.environment) else None,
-                f"health of {project_id}": self._health if regions and _stands(regions) else None,
+                f"health of {project_id}": self._health_job(leadership, project_id, regions) if regions else None,
             }
             for name, job in due.items():
                 if job is None:
@@ -196,6 +205,25 @@ class Environments:
         free = _decode(await self._ask("GET", "/capacity"), Free)
         return await self._say(leadership, "capacity", POOL, {"units_free": free.units_free})
 
+    def _health_job(self, leadership: Leadership, project_id: str, regions: ProjectRegions) -> Job | None:
+        """Choose what is to be done about a project's health, if anything."""
+        if regions.environment.assets:
+            return self._health if regions.environment.phase in _CHECKED_PHASES else None
+        held = leadership.registry.fact("health", project_id)
+        if held is not None and held.expires_at > leadership.now_ms and is_from_receiver(leadership.registry, held):
+            return self._withdraw
+        return None
+
+    async def _withdraw(self, leadership: Leadership, project_id: str) -> float:
+        """End what the receiver said about a project that has no assets now. Guards would go on reading it."""
+        held = leadership.registry.fact("health", project_id)
+        if held is not None:
+            short = leadership.fact("health", project_id, held.body, lives_ms=WITHDRAWN_FACT_LIFE_MS)
+            (answer,) = await leadership.submit([short])
+            if (trouble := fact_refused("health", answer)) is not None:
+                raise Trouble(trouble)
+        return 2 * WITHDRAWN_FACT_LIFE_MS / 1000
+
     async def _health(self, leadership: Leadership, project_id: str) -> float:
         seen = _decode(await self._ask("GET", f"/health/{quote(project_id, safe='')}", project_id), Condition)
         body = {"status": seen.status, "detail": lenient.clean(seen.detail)[:200]}
@@ -236,16 +264,18 @@ def effect_id(cluster_id: str, project_id: str, name: str, asset: Asset) -> str:
     return digest("effect", {"cluster_id": cluster_id, **named})
 
 
+def is_from_receiver(registry: Registry, health: Known) -> bool:
+    """Whether a health fact is the receiver's answer, which a node signs, and not that of a probe with its own key."""
+    provider = registry.cluster.identities.entries.get(health.provider)
+    return provider is not None and "node" in provider.roles
+
+
 def _alive(leadership: Leadership, project_id: str) -> ProjectRegions | None:
     """The regions of a project that can still accept a receipt."""
     project = leadership.machine.project(project_id)
     if project is None or not isinstance(project.regions, ProjectRegions):
         return None
     return None if project.regions.lifecycle.phase == "TERMINATED" else project.regions
-
-
-def _stands(regions: ProjectRegions) -> bool:
-    return regions.environment.phase in ("HEALTHCHECK", "READY", "DEGRADED")
 
 
 def _in_flight(leadership: Leadership, project_id: str) -> tuple[str, Asset] | None:

@@ -3,8 +3,8 @@
 It is the ingestion and the execution worker, with an environment that nobody has to ask for: the files of the pinned
 version as a folder on this machine. Several may run for one project; each step is taken once.
 
-What a site provides itself stays as it is. Where an effect receiver or tools are known, the cluster refuses to do
-without them, and this waits until somebody has allocated assets or pinned tools.
+What a site provides itself stays as it is. Where an effect receiver or tools are known, a new project may need them.
+So this waits until somebody has allocated assets and pinned tools, or an operator has said that it needs none.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from cluster.runtime.together import until_one_ends
 from cluster.worker.common import LOOK_SECONDS, Decider, Done, GaveUp, Step, Wait, unless_held, work
 from cluster.worker.corpus import Corpus, Missing
 from cluster.worker.ingest import Ingest
+from cluster.worker.provision import without_assets
 from cluster.worker.repository import INHERITED, Git
 from cluster.worker.run import Orders, Run
 from swoosh.client import Board, Client, State
@@ -37,26 +38,23 @@ class Environment:
 
     regions: tuple[str, ...] = ("Ingestion", "Environment", *HOLDS)
 
-    def __init__(self, corpus: Corpus, folder: Path) -> None:
-        self._corpus, self._folder = corpus, folder
+    def __init__(self, project: str, corpus: Corpus, folder: Path) -> None:
+        self._project, self._corpus, self._folder = project, corpus, folder
 
     async def decide(self, seen: State | None) -> Step | Wait:
         project = unless_held(seen)
         if isinstance(project, Wait):
             return project
-        ingestion, environment = project.projection["Ingestion"], project.projection["Environment"]
-        content = ingestion["ContentHash"]
-        if environment["Assets"]:
+        if project.projection["Environment"]["Assets"]:
             return Wait("the assets, which somebody else has allocated")
-        if ingestion["Phase"] != "READY":
-            return Wait("the content to be ingested")
+        ingestion = project.projection["Ingestion"]
         try:
-            self._corpus.lay(content, self._folder)
+            if ingestion["Phase"] == "READY":
+                self._corpus.lay(ingestion["ContentHash"], self._folder)
         except Missing as error:
             return Wait(f"the content to be fetched: {error}")
-        if environment["Phase"] == "READY" and environment["Basis"] == content:
-            return Wait(f"another version; this one is in {self._folder}")
-        return Step("ENVIRONMENT_HEALTHY", {"content_hash": content})
+        due = without_assets(self._project, project)
+        return Wait(f"another version; this one is in {self._folder}") if isinstance(due, Done) else due
 
 
 class Council:
@@ -70,7 +68,7 @@ class Council:
         corpus, orders = Corpus(folder), Orders(terms={"claim_ms": CLAIM_MS}, follow=True)
         self._parts: tuple[Decider, ...] = (
             Ingest(Git(clock, inherited(*INHERITED)), corpus, follow=True),
-            Environment(corpus, folder / "files"),
+            Environment(board.project, corpus, folder / "files"),
             Run(client, board.project, corpus, orders, clock),
         )
         self._news: list[asyncio.Event] = []

@@ -4,6 +4,8 @@ Up: allocate the assets, request each effect and wait for its receipt, commit th
 it is healthy. Down: revert one asset after the other until none is left. Once one asset has been reverted, all are. If
 a receipt does not come within `patience` seconds, everything is reverted as well: a silent receiver has not refused.
 
+A project that needs no assets has nothing to create, but somebody must say so for each version of its content.
+
 Two workers with opposite goals come to an end: each works on one allocation only. Who builds gives up when another
 takes it back, and who tears down leaves what was allocated afterwards.
 
@@ -17,8 +19,9 @@ from collections.abc import Callable
 
 import msgspec
 
-from cluster.worker.common import Done, GaveUp, Step, Wait
+from cluster.worker.common import Done, GaveUp, Step, Wait, unless_held
 from swoosh.client import State
+from swoosh.client.tasks import HOLDS
 from swoosh.client.transport import Clock
 from swoosh.hashing import digest
 from swoosh.regions.environment import Allocation
@@ -97,6 +100,39 @@ class Provisioning:
         return self._clock.monotonic() - self._since < self._patience
 
 
+class NoAssets:
+    """Confirms that the project needs no assets for its present content. With ``follow``, it does so for each later
+    version too."""
+
+    regions: tuple[str, ...] = ("Ingestion", "Environment", *HOLDS)
+
+    def __init__(self, project: str, *, follow: bool) -> None:
+        self._project, self._follow = project, follow
+
+    async def decide(self, state: State | None) -> Step | Wait | Done:
+        project = unless_held(state)
+        if isinstance(project, Wait):
+            return project
+        if assets := project.projection["Environment"]["Assets"]:
+            raise GaveUp(f"assets are allocated: {', '.join(sorted(assets))}; remove them first with --teardown")
+        due = without_assets(self._project, project)
+        return Wait("another version") if isinstance(due, Done) and self._follow else due
+
+
+def without_assets(name: str, project: State) -> Step | Wait | Done:
+    """The next step to make an environment without assets ready for the ingested content."""
+    ingestion, environment = project.projection["Ingestion"], project.projection["Environment"]
+    if ingestion["Phase"] != "READY":
+        return Wait("the content to be ingested")
+    if environment["Phase"] == "READY" and environment["Basis"] == ingestion["ContentHash"]:
+        return Done("the environment is ready, and has no assets")
+    due = Step("ENVIRONMENT_HEALTHY", {"content_hash": ingestion["ContentHash"]})
+    if environment["Phase"] == "ALLOCATE" or environment.get("WithdrawnBy"):
+        command = f"swoosh worker provision --project {name} --no-assets --key operator.pem"
+        return due._replace(advice=f"an operator does that with `{command}`")
+    return due
+
+
 def seen_in(state: State) -> tuple[Seen, str]:
     """The environment, and the phase of execution."""
     phase: str = state.projection["Execution"]["Phase"]
@@ -113,6 +149,8 @@ def up(seen: Seen, execution: str, wanted: Allocation) -> Step | Wait | Done:
         return Step("ENVIRONMENT_CAPACITY_ALLOCATED", msgspec.to_builtins(wanted))
     if seen.first("REVERTING", "REVERTED") is not None:
         return down(seen, execution, "it begins again")
+    if not seen.assets:
+        raise GaveUp("the project already has an environment without assets; an operator removes it with --teardown")
     held = {name: (asset.kind, asset.units) for name, asset in seen.assets.items()}
     if held != {asset.name: (asset.kind, asset.units) for asset in wanted.assets}:
         raise GaveUp(f"other assets are allocated: {', '.join(sorted(held))}; tear them down first")

@@ -136,6 +136,29 @@ async def test_an_operator_takes_a_healthy_environment_out_of_service_and_puts_i
     assert [await house.health(status) for status in ("red", "green")] == ["DEGRADED", "READY"]
 
 
+@pytest.mark.parametrize(
+    ("provider", "signer", "phase"), [("n1", "n1", "READY"), ("n1", "op", "DEGRADED"), ("probe", "n1", "DEGRADED")]
+)
+async def test_an_environment_without_assets_recovers_only_from_what_a_receiver_said(provider, signer, phase):
+    house = House()
+    house.drive(lambda regions: regions.ingestion.phase == "READY")
+    house.must("ENVIRONMENT_HEALTHY", {"content_hash": house.solo.regions().ingestion.content_hash})
+    house.solo.fact("health", "default", {"status": "red"}, by=provider, expires_at=house.solo.now_ms + 2_000)
+    house.must("ENVIRONMENT_DEGRADED", {"reason": "health facts are not green"}, signer=signer)
+    await house.run(LATER)
+    assert house.phase("environment") == phase
+
+
+@pytest.mark.parametrize(("provider", "phase"), [("n1", "READY"), ("probe", "DEGRADED")])
+async def test_only_a_probe_of_its_own_degrades_an_environment_without_assets(provider, phase):
+    house = House()
+    house.drive(lambda regions: regions.ingestion.phase == "READY")
+    house.must("ENVIRONMENT_HEALTHY", {"content_hash": house.solo.regions().ingestion.content_hash})
+    house.solo.fact("health", "default", {"status": "red"}, by=provider)
+    await house.run(SOON)
+    assert house.phase("environment") == phase
+
+
 @pytest.mark.parametrize("seed", range(4))
 async def test_nothing_automatic_leads_back_to_what_a_person_has_left(seed: int) -> None:
     """After each step of a random walk that a person signed, the leader does whatever it finds due."""

@@ -318,6 +318,22 @@ async def test_health_is_checked_only_for_projects_with_assets(house: House) -> 
     assert [fact.subject for fact in house.facts if fact.kind == "health"] == ["atlas"]
 
 
+async def test_the_receiver_is_not_asked_about_an_environment_without_assets(house: House) -> None:
+    house.drive(lambda regions: regions.ingestion.phase == "READY")
+    house.must("ENVIRONMENT_HEALTHY", {"content_hash": house.solo.regions().ingestion.content_hash})
+    await house.run()
+    assert house.said("capacity") and house.said("health") == []
+
+
+@pytest.mark.parametrize(("provider", "lasts"), [("n1", False), ("probe", True)])
+async def test_only_what_the_receiver_said_about_a_project_without_assets_is_withdrawn(house, provider, lasts):
+    house.drive(lambda regions: regions.ingestion.phase == "READY")
+    house.solo.fact("health", "default", {"status": "red", "detail": "nothing is provisioned"}, by=provider)
+    await house.run(6.0)
+    assert (house.solo.machine.registry.fact("health", "default").expires_at > house.solo.now_ms) is lasts
+    assert len(house.said("health")) == (0 if lasts else 1)
+
+
 @pytest.mark.extended
 async def test_health_facts_are_renewed(house: House) -> None:
     house.standing("atlas")

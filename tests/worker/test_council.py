@@ -28,7 +28,7 @@ def upstream(tmp_path: Path) -> Repository:
 
 async def test_the_files_of_the_pinned_version_are_the_environment(upstream: Repository, tmp_path: Path) -> None:
     world, corpus, folder = World(), Corpus(tmp_path / "content"), tmp_path / "content" / "files"
-    part = Environment(corpus, folder)
+    part = Environment("default", corpus, folder)
     world.busy = False
     steer.drive(world.solo, lambda regions: regions.boot.phase == "LICENSED")
     assert isinstance(await part.decide(seen(world)), Wait)

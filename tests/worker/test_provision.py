@@ -11,12 +11,13 @@ import pytest
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from cluster.worker.common import Done, GaveUp, Step, Wait
-from cluster.worker.provision import Provisioning, Removal
+from cluster.worker.provision import NoAssets, Provisioning, Removal
 from swoosh import state
 from swoosh.client import State
 from swoosh.outcome import Accepted
 from swoosh.regions.environment import Allocation
 from tests.helpers.script import LeapClock
+from tests.helpers.worker_world import World, seen
 
 WANTED = msgspec.convert({"assets": [{"name": name, "kind": "vm", "units": 1} for name in ("a", "b", "c")]}, Allocation)
 
@@ -222,3 +223,36 @@ async def test_an_environment_that_an_operator_took_out_of_service_is_not_taken_
         due = await stage.ascend()
         assert isinstance(due, Wait) and "an operator to put the environment back" in due.what
         stage.clock.now += 60.0
+
+
+async def test_where_a_receiver_is_known_an_operator_confirms_once_that_there_are_no_assets():
+    world = World()
+    world.busy = False
+    steer.drive(world.solo, lambda regions: regions.ingestion.phase == "READY")
+    world.solo.fact("capacity", "default", {"units_free": 9})
+    due = await NoAssets("default", follow=False).decide(seen(world))
+    assert not isinstance(world.solo.propose(due.transition, due.inputs, signer="pam"), Accepted)
+    assert "swoosh worker provision --project default --no-assets" in due.advice
+    await world.run("op", lambda _: NoAssets("default", follow=False))
+    assert isinstance(await NoAssets("default", follow=True).decide(seen(world)), Wait)
+
+    world.solo.propose("ENVIRONMENT_HEALTHY", {"content_hash": world.solo.named("an earlier version")})
+    await world.run("pam", lambda _: NoAssets("default", follow=False))
+    assert world.regions.environment.basis == world.regions.ingestion.content_hash
+
+
+async def test_an_environment_without_assets_is_torn_down_before_it_gets_some():
+    stage = Stage()
+    content = {"content_hash": stage.solo.regions().ingestion.content_hash}
+    stage.solo.propose("ENVIRONMENT_HEALTHY", content, signer="op")
+    with pytest.raises(GaveUp, match=r"without assets.*--teardown"):
+        await stage.ascend()
+    await stage.go(stage.descend)
+    assert "3 assets" in (await stage.go(stage.ascend)).what
+
+
+async def test_assets_that_exist_are_not_declared_unneeded():
+    world = World()
+    steer.drive(world.solo, lambda regions: regions.environment.phase == "HEALTHCHECK")
+    with pytest.raises(GaveUp, match="--teardown"):
+        await NoAssets("default", follow=False).decide(seen(world))
