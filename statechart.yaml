@@ -22,7 +22,7 @@
 #   why      what it does, for the manual and `swoosh transitions`; not part of the statechart's hash
 
 machine: SWOOSH
-version: "6"
+version: "7"
 
 # How the statechart is drawn. A box with `region` contains that region's phases.
 tree:
@@ -41,6 +41,7 @@ tree:
       Pause: {region: pause}
       Recovery: {region: recovery}
   TASKS: {region: tasks}
+  RESULTS: {region: results}
   POLICY: {region: policy}
   RETENTION: {region: retention}
   TERMINATED: {final: true}
@@ -85,6 +86,7 @@ project:
     environment: {initial: ALLOCATE, phases: [ALLOCATE, PROVISION, HEALTHCHECK, READY, DEGRADED]}
     execution: {initial: IDLE, phases: [IDLE, PLAN, WORK, REVIEW, REVERB]}
     tasks: {initial: OPEN, phases: [OPEN]}
+    results: {initial: OPEN, phases: [OPEN]}
     license: {initial: NONE, phases: [NONE, ACTIVE, GRACE, EXPIRED]}
     pause: {initial: RUNNING, phases: [RUNNING, PAUSED]}
     recovery: {initial: STEADY, phases: [STEADY, RECOVERY]}
@@ -419,9 +421,10 @@ project:
       region: execution
       from: [PLAN]
       to: WORK
+      also: {results: OPEN}
       guards: [regions_ready, hashes_match]
       inputs: PlanLock
-      effect: lock_plan
+      effect: lock_plan_v2
       window: plan
       aliases: [PLAN_LOCKED]
       why: Fixes the plan and starts the work. The plan is valid only for the current content, council members and environment.
@@ -429,9 +432,10 @@ project:
       region: execution
       from: [WORK, REVIEW, REVERB]
       to: PLAN
+      also: {results: OPEN}
       by: [operator]
       inputs: Reason
-      effect: drop_plan
+      effect: drop_plan_v2
       why: An operator discards the plan and returns to planning, for example because the council or the environment has changed.
     EXECUTION_TASK_CLAIMED:
       region: execution
@@ -447,33 +451,31 @@ project:
       why: A council member claims one open task of the plan, for the time that the plan allows.
     EXECUTION_TASK_COMPLETED:
       region: execution
-      from: [WORK]
-      to: WORK
+      from: [WORK, REVIEW]
+      to: {WORK: WORK, REVIEW: REVIEW}
       by: [agent, operator]
       guards: [pins_hold, task_owner]
       inputs: DescribedResult
       entry: tasks.task
       unseen: true
-      effect: complete_task_v2
-      window: work
+      effect: complete_task_v3
       aliases: [EXECUTION_TASK_COMPLETE]
-      why: The task's owner reports that it is done, and says where the evidence is.
+      why: The task's owner reports that it is done, and says where the evidence is. This is taken in any window.
     EXECUTION_TASK_COMPLETED_LATE:
       region: execution
-      from: [WORK]
-      to: WORK
+      from: [WORK, REVIEW]
+      to: {WORK: WORK, REVIEW: REVIEW}
       by: [agent]
       guards: [pins_hold, task_owned_last, agent_seated]
       inputs: DescribedResult
       entry: tasks.task
       unseen: true
-      effect: complete_task_v2
-      window: work
+      effect: complete_task_v3
       why: A member whose claim was released reports that the task is done. That counts if nobody has claimed it since.
     EXECUTION_TASK_RELEASED:
       region: execution
-      from: [WORK]
-      to: WORK
+      from: [WORK, REVIEW]
+      to: {WORK: WORK, REVIEW: REVIEW}
       by: [agent, node, operator]
       guards: [task_owner_expired_or_operator]
       inputs: TaskName
@@ -496,32 +498,32 @@ project:
       from: [REVIEW]
       to: REVIEW
       by: [agent, operator]
-      guards: [pins_hold, tasks_named, reviewer_v2, not_own_work]
+      guards: [pins_hold, tasks_named, reviewer_v3, not_own_work]
       inputs: Approval
       entry: tasks.tasks
-      effect: record_approval
+      effect: record_approval_v2
       window: review
-      why: A council member approves or rejects the named tasks. A later verdict replaces that member's earlier one.
+      why: A member or an operator approves or rejects the named tasks, which replaces their earlier verdict. An operator decides alone.
     EXECUTION_REVIEW_REJECTED:
       region: execution
       from: [REVIEW]
       to: WORK
       by: [proposer, agent, operator]
-      guards: [pins_hold, rejections_threshold_v2]
+      guards: [pins_hold, rejections_threshold_v3]
       inputs: Nothing
-      effect: reopen_rejected_v2
+      effect: reopen_rejected_v3
       window: review
-      why: Enough members have rejected some tasks. Those tasks are open again, and the reasons are kept.
+      why: An operator or enough members have rejected some tasks. Those tasks are open again, and the reasons are kept.
     EXECUTION_APPROVED:
       region: execution
       from: [REVIEW]
       to: REVERB
-      guards: [pins_hold, approvals_threshold_v2]
+      guards: [pins_hold, approvals_threshold_v3]
       inputs: Nothing
       effect: accept_work
       window: reverb
       aliases: [APPROVALS_THRESHOLD]
-      why: Every task has enough approvals, so the work is accepted and its results can be submitted.
+      why: Every task has the approvals that it needs, so the work is accepted and its results can be submitted.
     EXECUTION_SUBMITTED:
       region: execution
       from: [REVERB]
@@ -537,11 +539,23 @@ project:
       region: execution
       from: [REVERB]
       to: PLAN
+      also: {results: OPEN}
       guards: [new_window]
       inputs: Nothing
-      effect: next_window
+      effect: next_window_v2
       aliases: [NEXT_WINDOW]
-      why: Ends the cycle. The next one begins with planning, in a new time window.
+      why: Ends the cycle, and keeps its tasks as results. The next one begins with planning, in a new time window.
+    RESULTS_REMOVED:
+      region: results
+      from: [OPEN]
+      to: OPEN
+      by: [node]
+      guards: [results_expired]
+      inputs: OldResults
+      entry: entries.tasks
+      logged: [tasks, archived]
+      effect: remove_results
+      why: The leader removes a council's finished tasks, with their results, once they are older than the retention period.
 
     TASKS_ADDED:
       region: tasks

@@ -34,6 +34,7 @@ _DEFAULT_SIGNERS = ("proposer", "operator")
 _PARTS_SINCE = 3
 """The first version under which a proposal may name a part of its project in place of HEAD (parts.py)."""
 _WHOOSH_DETAILS_SINCE = 6
+_OPERATOR_REVIEW_SINCE = 7
 _LICENSE_KEPT_SINCE = 4
 """The first version under which the word of the license authority stays on the board of facts until a newer one."""
 _FIRST_RELEASED = "sha256-58b61bc8e6f4a696c0df3e24e7f16c7f35d0de7a2edd7c1770116034a9a9b0f7"
@@ -143,6 +144,11 @@ class Chart(NamedTuple):
     def keeps_whoosh_details(self) -> bool:
         """Whether tasks keep the labels and priority of an issue and the text of any result, and take late results."""
         return int(self.version) >= _WHOOSH_DETAILS_SINCE
+
+    @property
+    def lets_operators_review(self) -> bool:
+        """Whether an operator may judge any task of a council, and the setting council_review exists."""
+        return int(self.version) >= _OPERATOR_REVIEW_SINCE
 
     def every(self) -> tuple[Chart, ...]:
         """All charts of the build: this one first."""

@@ -15,15 +15,23 @@ from swoosh.facts import KINDS
 
 DAY_MS = 24 * 3600 * 1000
 WINDOW_CLASSES = ("plan", "work", "review", "reverb")
+REVIEW_REQUIRED, REVIEW_OPTIONAL = "required", "optional"
+AMPLITUDE_MAX = 1_000
+_AMPLITUDE_SINCE = 7
 
 
 class Setting(NamedTuple):
-    """One row: the default, its unit, its meaning, and a check that says what is wrong with a value (or None)."""
+    """One row: the default, its unit, its meaning, and a check that says what is wrong with a value (or None).
+
+    ``since`` is the first version of the statechart that has the setting. Nodes that know only an earlier one refuse
+    it, so all nodes must refuse it until that version is active.
+    """
 
     default: Any
     unit: str
     meaning: str
     check: Callable[[Any], str | None]
+    since: int = 1
 
 
 def _whole(low: int, high: int) -> Callable[[Any], str | None]:
@@ -57,8 +65,10 @@ def tidal_schedule(period_ms: int) -> dict[str, Any]:
 
 def _schedule(value: Any) -> str | None:
     form = "{origin_ms, period_ms, phases: [{class, from_ms, to_ms}]} with 0 <= from_ms < to_ms <= period_ms"
-    if not isinstance(value, Mapping) or set(value) != {"origin_ms", "period_ms", "phases"}:
+    if not isinstance(value, Mapping) or set(value) - {"amplitude"} != {"origin_ms", "period_ms", "phases"}:
         return form
+    if wrong := _whole(0, AMPLITUDE_MAX)(value.get("amplitude", 0)):
+        return f"a schedule whose amplitude is {wrong}: the percentage by which waits are longer at high tide"
     period, phases = value["period_ms"], value["phases"]
     if _whole(0, 2**52)(value["origin_ms"]) or _whole(100, 366 * DAY_MS)(period):
         return form
@@ -85,7 +95,11 @@ SETTINGS: dict[str, Setting] = {
         _one_of("backbeat", "tidal", "always_open"),
     ),
     "tidal_schedule": Setting(
-        tidal_schedule(60_000), "", "the repeating schedule of windows, used when window_source is tidal", _schedule
+        tidal_schedule(60_000),
+        "",
+        "the repeating schedule of windows, used when window_source is tidal; its optional amplitude is the percentage "
+        "by which Retry-After is longer in the middle of the period",
+        _schedule,
     ),
     "beat_stale_after_beats": Setting(
         2, "beats", "without a BACKBEAT frame for this long, the current window is unknown", _whole(1, 100)
@@ -125,6 +139,13 @@ SETTINGS: dict[str, Setting] = {
     "approval_threshold": Setting(
         0, "members", "approvals or rejections that decide a task; 0 means a majority", _whole(0, 64)
     ),
+    "council_review": Setting(
+        REVIEW_REQUIRED,
+        "",
+        "required: a council's tasks need approvals; optional: as in WHOOSH, they pass unless somebody rejects them",
+        _one_of(REVIEW_REQUIRED, REVIEW_OPTIONAL),
+        since=7,
+    ),
     "auto_rejoin": Setting(
         False,
         "",
@@ -148,10 +169,17 @@ def lookup(values: Mapping[str, Any], name: str) -> Any:
     return values.get(name, SETTINGS[name].default)
 
 
-def fault(name: str, value: Any) -> str | None:
-    """Why SETTING_SET with this value is refused, or None."""
+def fault(name: str, value: Any, chart_version: int | None = None) -> str | None:
+    """Say why a value is refused under a version of the statechart, by default the newest. Return None if it fits."""
     setting = SETTINGS.get(name)
     if setting is None:
-        return f"there is no setting {name[:64]!r}; the settings are {', '.join(sorted(SETTINGS))}"
-    wrong = setting.check(value)
-    return f"{name} must be {wrong}" if wrong else None
+        known = [each for each, row in SETTINGS.items() if chart_version is None or row.since <= chart_version]
+        return f"there is no setting {name[:64]!r}; the settings are {', '.join(sorted(known))}"
+    if wrong := setting.check(value):
+        return f"{name} must be {wrong}"
+    what, since = name, setting.since
+    if name == "tidal_schedule" and "amplitude" in value:
+        what, since = "an amplitude", _AMPLITUDE_SINCE
+    if chart_version is not None and chart_version < since:
+        return f"{what} needs statechart {since}; upgrade all nodes, and then run `swoosh upgrade activate`"
+    return None

@@ -215,12 +215,14 @@ class Environment(Region, frozen=True):
 class Verdict(Item, frozen=True):
     """A member's latest verdict on a task: ``approve`` or ``reject``.
 
-    An approval on the board may have a ``signature``; see statements.py.
+    An approval on the board may have a ``signature``; see statements.py. On a task of a council's plan, statechart 7
+    marks a verdict that an operator has given.
     """
 
     verdict: str
     reason: str = ""
     signature: str | msgspec.UnsetType = msgspec.UNSET
+    by_operator: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class Task(Item, frozen=True):
@@ -277,6 +279,32 @@ class Execution(Region, frozen=True):
     beat_index: int = 0
     submissions: tuple[Submission, ...] = ()
     history: tuple[str, ...] = ()
+
+
+class FinishedTask(Item, frozen=True):
+    """A task that was done when its plan ended, at the time ``since_ms``.
+
+    The plan was that of the project's cycle number ``cycle``. It was ``delivered``, or else an operator dropped it.
+    """
+
+    task: Task
+    cycle: int
+    plan_hash: str
+    delivered: bool
+    since_ms: int
+
+
+class Results(Region, frozen=True):
+    """The finished tasks of a council's earlier plans, from statechart 7 on.
+
+    A task keeps its id until a later plan uses that id again, and is then called ``ID@CYCLE``. ``cycles`` is the number
+    of the last cycle that has ended. ``removed`` counts the tasks that have left after the retention period.
+    """
+
+    phase: str = "OPEN"
+    entries: MerkleMap[FinishedTask] = field(default_factory=MerkleMap)
+    cycles: int = 0
+    removed: int = 0
 
 
 class TaskState(StrEnum):
@@ -1350,11 +1378,17 @@ class ProjectRegions(msgspec.Struct, frozen=True, rename="pascal"):
     policy: Policy = Policy()
     tasks: Tasks = Tasks()
     retention: Retention = Retention()
+    results: Results = Results()
     epoch: dict[str, int] = {}
     hlc_last: HlcLast = field(default=HlcLast(), name="HLCLast")
 
+    @property
+    def cycle(self) -> int:
+        """The number of the cycle that is running or comes next. Before statechart 7, only the history counted them."""
+        return max(self.results.cycles, len(self.execution.history)) + 1
 
-ADDED_REGIONS = ("tasks", "retention")
+
+ADDED_REGIONS = ("tasks", "retention", "results")
 """Regions that came after the first release. Until a project first uses one, it is in no hash, row or answer, so older
 states keep theirs."""
 
@@ -1653,10 +1687,10 @@ def collection_paths(project: Project) -> list[str]:
 
 
 def control(regions: ProjectRegions) -> dict[str, bool]:
-    """The brief's CONTROL, derived from three regions and not hashed."""
+    """The brief's CONTROL, derived from other regions and not hashed."""
     return {
         "Paused": regions.pause.phase == "PAUSED" or regions.license.phase == "EXPIRED",
-        "Degraded": regions.license.phase == "GRACE",
+        "Degraded": regions.license.phase == "GRACE" or regions.environment.phase == "DEGRADED",
         "Recovering": regions.recovery.phase == "RECOVERY",
     }
 

@@ -4,8 +4,8 @@ A plan is locked to three hashes: content, council, environment. If one of them 
 (``pins_hold``) until an operator drops the plan. Running work therefore never sees another index, council or
 environment.
 
-Each task is reviewed separately, by members other than its owner. The latest verdict of each member counts. In a
-council with one member, the operator reviews.
+Each task is reviewed separately; ``swoosh.council_review`` says whose verdicts decide it. When a plan ends, its
+finished tasks move to the region ``results``.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from swoosh import limits, quorum, windows
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.council_review import APPROVE, REJECT, CouncilReview
 from swoosh.guards import has_role, is_revoked, signed_by_operator
 from swoosh.hlc import time_text
 from swoosh.inputs import (
@@ -32,10 +33,9 @@ from swoosh.inputs import (
     check_names,
 )
 from swoosh.merkle import MerkleMap
-from swoosh.state import Execution, Plan, Submission, Task
+from swoosh.state import Execution, FinishedTask, Plan, Results, Submission, Task
 from swoosh.state import Verdict as Review
 
-APPROVE, REJECT = "approve", "reject"
 Duration = Annotated[int, Meta(ge=0, le=limits.DURATION_MS_MAX)]
 
 # --- what is sent -----------------------------------------------------------------------------------------------------
@@ -158,6 +158,59 @@ def lock_plan(c: Context) -> Mapping[str, Any]:
 
 
 @effect
+def lock_plan_v2(c: Context) -> Mapping[str, Any]:
+    """Record the plan with its pins, and open every task. A finished task whose id the plan uses again is renamed to
+    ID@CYCLE."""
+    sent, beat = c.inputs, windows.beat_index(c.registry)
+    plan = Plan(
+        plan_hash=sent.plan_hash,
+        content_hash=sent.content_hash,
+        member_set_hash=sent.member_set_hash,
+        environment_hash=sent.environment_hash,
+        window_id=c.window_id,
+        deadline_beat=_after(beat, sent.plan_beats),
+        deadline_ms=_after(c.now_ms, sent.plan_ms),
+        claim_beats=sent.claim_beats,
+        claim_ms=sent.claim_ms,
+    )
+    tasks = MerkleMap({name: Task(title) for name, title in sent.tasks.items()})
+    results = _with_ids_freed(c.regions.results, tasks)
+    return {"execution": replace(_in_window(c), plan=plan, tasks=tasks), "results": results}
+
+
+def _with_ids_freed(results: Results, tasks: MerkleMap[Task]) -> Results:
+    """Rename the finished tasks that have the id of one of these tasks."""
+    entries = results.entries
+    for name in tasks:
+        if (finished := entries.get(name)) is not None:
+            renamed = name
+            while renamed in entries or renamed in tasks:
+                renamed += f"@{finished.cycle}"
+            entries = entries.without(name).set(renamed, finished)
+    return replace(results, entries=entries)
+
+
+def _with_finished_tasks(c: Context, *, delivered: bool) -> Results:
+    """Add the finished tasks of the plan that ends now to the results."""
+    execution, cycle = c.regions.execution, c.regions.cycle
+    assert execution.plan is not None, "every phase in which a plan can end has one"
+    results = _with_ids_freed(c.regions.results, execution.tasks)  # if an older statechart has locked the plan
+    finished = (
+        (name, FinishedTask(task, cycle, execution.plan.plan_hash, delivered, c.now_ms))
+        for name, task in execution.tasks.entries()
+        if task.state == "DONE"
+    )
+    return replace(results, entries=results.entries.update(finished), cycles=cycle)
+
+
+@effect
+def drop_plan_v2(c: Context) -> Mapping[str, Any]:
+    """Remove the plan and its unfinished tasks. Finished tasks and earlier submissions stay."""
+    execution = replace(c.regions.execution, plan=None, tasks=MerkleMap())
+    return {"execution": execution, "results": _with_finished_tasks(c, delivered=False)}
+
+
+@effect
 def drop_plan(c: Context) -> Mapping[str, Any]:
     """Remove the plan's pins and tasks. Earlier submissions stay."""
     return {"execution": replace(c.regions.execution, plan=None, tasks=MerkleMap())}
@@ -270,6 +323,15 @@ def complete_task_v2(c: Context) -> Mapping[str, Any]:
     done = {"state": "DONE", "owner": c.principal, "last_owner": UNSET, "expires_beat": 0, "expires_ms": 0}
     result = {"evidence": c.inputs.evidence, "result": c.inputs.result or UNSET}
     return {"execution": _with_task(_in_window(c), c.inputs.task, {**done, **result})}
+
+
+@effect
+def complete_task_v3(c: Context) -> Mapping[str, Any]:
+    """Record that the task is done, with its evidence and the text of its result. Verdicts that were given while it had
+    no result are removed."""
+    done = {"state": "DONE", "owner": c.principal, "last_owner": UNSET, "expires_beat": 0, "expires_ms": 0}
+    result = {"evidence": c.inputs.evidence, "result": c.inputs.result or UNSET, "verdicts": {}}
+    return {"execution": _with_task(c.regions.execution, c.inputs.task, {**done, **result})}
 
 
 @effect
@@ -418,6 +480,85 @@ def accept_work(c: Context) -> Mapping[str, Any]:
     return {"execution": _in_window(c)}
 
 
+@guard
+def reviewer_v3(c: Context) -> Verdict:
+    """Reads the members whose keys are not revoked; refuses unless one of them or an operator signs."""
+    if signed_by_operator(c):
+        return passed("an operator judges, whose verdict decides alone")
+    role = _review(c).seats.get(c.principal)
+    if role is None:
+        return refused(f"{c.principal} is not a member of the council, so it cannot review")
+    return passed(f"{c.principal} is seated as {role}")
+
+
+@guard
+def rejections_threshold_v3(c: Context) -> Verdict:
+    """Reads the verdicts and the settings approval_threshold and council_review; refuses unless an operator or enough
+    members have rejected a task. If reviews are optional, an unfinished task counts as rejected."""
+    review, tasks = _review(c), c.regions.execution.tasks
+    rejected = sorted(name for name, task in tasks.entries() if review.is_rejected(task))
+    if not rejected:
+        closest = max(tasks, key=lambda name: review.count(tasks[name], REJECT))
+        return refused(f"no task is rejected yet: {review.tally(closest, tasks[closest], REJECT)}")
+    return passed(f"rejected are {', '.join(rejected[:8])}{' and others' if len(rejected) > 8 else ''}")
+
+
+@guard
+def approvals_threshold_v3(c: Context) -> Verdict:
+    """Reads the verdicts and the settings approval_threshold and council_review; refuses unless an operator or enough
+    members have approved each task. If reviews are optional, a finished task that nobody has rejected passes too."""
+    review, tasks = _review(c), c.regions.execution.tasks
+    lacking = [name for name, task in tasks.entries() if not review.is_approved(task)]
+    if lacking:
+        first = min(lacking)
+        tally = review.tally(first, tasks[first], APPROVE)
+        return refused(f"{len(lacking)} of {len(tasks)} tasks need more approvals: {tally}")
+    unreviewed = sum(not review.has_verdict(task) for _, task in tasks.entries())
+    if unreviewed:
+        return passed(f"nobody reviewed {unreviewed} of {len(tasks)} tasks, since council_review is optional")
+    return passed(f"each of {len(tasks)} tasks has the approvals it needs")
+
+
+@effect
+def record_approval_v2(c: Context) -> Mapping[str, Any]:
+    """Record the reviewer's latest verdict on each named task. An operator's verdict replaces that of any operator."""
+    execution, is_operator = _in_window(c), signed_by_operator(c)
+    verdict, seats = Review(c.inputs.verdict, c.inputs.reason, by_operator=is_operator or UNSET), _seats(c)
+    changed = []
+    for name in c.inputs.tasks:
+        task = execution.tasks[name]
+        kept = {
+            principal: earlier
+            for principal, earlier in task.verdicts.items()
+            if not is_operator or (principal in seats and not earlier.by_operator)
+        }
+        changed.append((name, replace(task, verdicts={**kept, c.principal: verdict})))
+    return {"execution": replace(execution, tasks=execution.tasks.update(changed))}
+
+
+@effect
+def reopen_rejected_v3(c: Context) -> Mapping[str, Any]:
+    """Open the rejected tasks again, and keep the reasons. If such a task was still claimed, its result counts as a
+    late one. The other tasks keep an operator's approval, and lose the members' verdicts."""
+    execution, review = _in_window(c), _review(c)
+    changed = []
+    for name, task in execution.tasks.entries():
+        if review.is_rejected(task):
+            reasons = tuple(each.reason for _, each in sorted(task.verdicts.items()) if each.verdict == REJECT)
+            rejections = (*task.rejections, *reasons)[-limits.REJECTIONS_KEPT :]
+            last_owner = task.owner if task.state == "CLAIMED" else task.last_owner
+            reopened = replace(task, verdicts={}, rejections=rejections, last_owner=last_owner, **_reopened(task))
+            changed.append((name, reopened))
+        elif task.verdicts:
+            kept = {principal: each for principal, each in task.verdicts.items() if each.by_operator}
+            changed.append((name, replace(task, verdicts=kept)))
+    return {"execution": replace(execution, tasks=execution.tasks.update(changed))}
+
+
+def _review(c: Context) -> CouncilReview:
+    return CouncilReview(c.project, c.regions, c.registry)
+
+
 class Jury:
     """Counts the verdicts on each task, and says who may give them.
 
@@ -502,6 +643,16 @@ def next_window(c: Context) -> Mapping[str, Any]:
     done = () if held.plan is None else (held.plan.plan_hash,)
     history = (*held.history, *done)[-limits.HISTORY_KEPT :]
     return {"execution": replace(held, plan=None, tasks=MerkleMap(), history=history)}
+
+
+@effect
+def next_window_v2(c: Context) -> Mapping[str, Any]:
+    """End the cycle, and move its tasks to the results. The active window stays until work begins in another."""
+    execution = c.regions.execution
+    assert execution.plan is not None, "REVERB has a plan"
+    history = (*execution.history, execution.plan.plan_hash)[-limits.HISTORY_KEPT :]
+    ended = replace(execution, plan=None, tasks=MerkleMap(), history=history)
+    return {"execution": ended, "results": _with_finished_tasks(c, delivered=True)}
 
 
 # --- shared -----------------------------------------------------------------------------------------------------------

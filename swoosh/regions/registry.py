@@ -195,8 +195,9 @@ def clocks_meet_later(c: Context) -> Verdict:
 
 @guard
 def setting_sound(c: Context) -> Verdict:
-    """Reads the table of settings; refuses an unknown setting, and a value that is out of range."""
-    fault = settings.fault(c.inputs.name, c.inputs.value)
+    """Reads the table of settings; refuses an unknown setting, a value that is out of range, and what the active
+    statechart does not have yet."""
+    fault = settings.fault(c.inputs.name, c.inputs.value, c.chart_version)
     return refused(fault) if fault else passed(f"{c.inputs.name} takes this value")
 
 

@@ -25,7 +25,7 @@ def test_both_pictures_show_every_transition() -> None:
 
 def test_holds_are_drawn_apart_and_list_what_they_block() -> None:
     boxes = {box.name: box for box in picture(CHART).boxes}
-    assert [name for name, box in boxes.items() if box.beside] == ["CONTROL", "TASKS", "POLICY", "RETENTION"]
+    assert [name for name, box in boxes.items() if box.beside] == ["CONTROL", "TASKS", "RESULTS", "POLICY", "RETENTION"]
     (policy,) = boxes["POLICY"].regions
     holds = {phase.name: phase.holds for phase in policy.phases}
     assert holds == {"CLEAR": (), "QUARANTINED": ("PROJECT_LIFECYCLE", "EXECUTION")}

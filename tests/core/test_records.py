@@ -203,7 +203,7 @@ def test_a_transition_writes_only_the_rows_it_changed() -> None:
     after = solo.machine.project("atlas")
     assert before is not None and after is not None
     written = {path[1] for path, _ in state.rows_changed(before, after) if len(path) > 1}
-    assert written == {"execution", "epoch", "hlc_last"}
+    assert written == {"execution", "results", "epoch", "hlc_last"}
 
 
 # --- submissions ------------------------------------------------------------------------------------------------------

@@ -359,6 +359,15 @@ def _remove_tasks(at: At) -> Move:
     return Move("TASKS_REMOVED", {"tasks": [name]})
 
 
+def _remove_results(at: At) -> Move:
+    """Remove a council's finished task. If there is none, a plan ends."""
+    name = at.one_of(at.r.results.entries, "")
+    if not name:
+        return MOVES["EXECUTION_NEXT_WINDOW"](at)
+    _let_period_pass(at)
+    return Move("RESULTS_REMOVED", {"tasks": [name]})
+
+
 def _remove_records(at: At) -> Move:
     """Remove one more record. Guards do not see records, so its hashes are made up."""
     _let_period_pass(at)
@@ -475,6 +484,7 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "RETENTION_SET": lambda _: Move("RETENTION_SET", PERIOD),
     "RECORDS_REMOVED": _remove_records,
     "TASKS_REMOVED": _remove_tasks,
+    "RESULTS_REMOVED": _remove_results,
     "PROJECT_ERASED": _erase,
 }
 

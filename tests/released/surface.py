@@ -35,6 +35,7 @@ from cluster.telemetry.metrics import EXAMPLE_BOARDS, Gauges, Metrics
 from swoosh import client
 from swoosh.outcome import ADVICE, Code
 from swoosh.settings import SETTINGS
+from swoosh.state import Project
 
 ROOT = Path(swoosh.__file__).parents[1]
 RECORDED = Path(__file__).with_name("recorded")
@@ -120,7 +121,9 @@ def _signature(thing: Callable[..., Any]) -> Iterator[str]:
             yield f"({place}) {each.name}"
         if each.kind != each.POSITIONAL_ONLY:
             yield f"{each.name}="
-        yield f"{NEEDS}{each.name}" if each.default is each.empty else f"{each.name}={each.default!r}"
+        # A state is recorded by its hash, because its text also lists the unused regions that later releases add.
+        default = each.default.state_hash if isinstance(each.default, Project) else repr(each.default)
+        yield f"{NEEDS}{each.name}" if each.default is each.empty else f"{each.name}={default}"
 
 
 # --- the command line -------------------------------------------------------------------------------------------------

@@ -17,7 +17,7 @@ from swoosh.hashing import digest_hex
 
 RECORDED = Path(__file__).with_name("rules.json")
 CORE = Path(swoosh.__file__).parent
-SHARED = ("guards", "windows", "quorum", "pins", "budgets", "delegation")
+SHARED = ("guards", "windows", "quorum", "pins", "budgets", "delegation", "council_review")
 FILES = (*sorted(CORE.glob("regions/*.py")), *(CORE / f"{name}.py" for name in SHARED))
 _SAYS_NOTHING = {"annotation", "returns", "type_params", "ctx", "kind", "lineno", "col_offset"}
 

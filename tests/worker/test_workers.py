@@ -57,7 +57,8 @@ async def test_a_repository_becomes_a_submission_and_the_next_window(
     assert execution.history == (submission.plan_hash,)
     delivery = Corpus(tmp_path).document(submission.artifacts[0].removeprefix("sha256-"))
     assert b'"build-it":{"evidence":"ucxl://evidence/build-it"' in delivery
-    assert all(record["window_id"] for record in world.wal() if record["transition_name"].startswith("EXECUTION"))
+    steps = [record for record in world.wal() if record["transition_name"].startswith("EXECUTION")]
+    assert {step["transition_name"] for step in steps if not step["window_id"]} == {"EXECUTION_TASK_COMPLETED"}
 
 
 async def test_a_busy_board_does_not_hold_up_the_workers(upstream: Repository, tmp_path: Path) -> None:

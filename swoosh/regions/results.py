@@ -1,0 +1,57 @@
+"""A council's finished tasks leave the nodes after the retention period.
+
+Execution moves them into the region ``results`` when their plan ends. Nothing refers to them afterwards, so unlike the
+tasks of a board they leave nothing behind but their count.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from msgspec import Meta
+from msgspec.structs import replace
+
+from swoosh import limits, retention
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.hlc import time_text
+from swoosh.inputs import Inputs, check_distinct
+
+
+@inputs
+class OldResults(Inputs, frozen=True):
+    """The finished tasks of a council to remove. ``archived`` says that the archive has them as they are now."""
+
+    tasks: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.REMOVED_TASKS_MAX)]
+    archived: bool = False
+
+    def __post_init__(self) -> None:
+        check_distinct("tasks", self.tasks)
+
+
+@guard
+def results_expired(c: Context) -> Verdict:
+    """Reads the policy in force, the finished tasks and the time; refuses a task whose plan has not been over for the
+    whole period, and tasks that are not archived although the policy wants that."""
+    policy = retention.policy_of(c.registry.cluster, c.regions)
+    if not policy.period_ms:
+        return refused(f"{c.project} keeps everything; an admin can set a period with `swoosh retention`")
+    if policy.archive and not c.inputs.archived:
+        return refused(f"the finished tasks of {c.project} must be archived before they are removed")
+    for name in c.inputs.tasks:
+        finished = c.regions.results.entries.get(name)
+        if finished is None:
+            return refused(f"the council has no finished task {name[: limits.NAME_CHARS_MAX]}")
+        if finished.since_ms + policy.period_ms > c.now_ms:
+            return refused(f"task {name} stays until {time_text(finished.since_ms + policy.period_ms)}")
+    return passed(f"{len(c.inputs.tasks)} tasks have been finished for {policy.period_ms} ms")
+
+
+@effect
+def remove_results(c: Context) -> Mapping[str, Any]:
+    """Remove the tasks with their results, and count them."""
+    results = c.regions.results
+    entries = results.entries
+    for name in c.inputs.tasks:
+        entries = entries.without(name)
+    return {"results": replace(results, entries=entries, removed=results.removed + len(c.inputs.tasks))}
