@@ -163,7 +163,7 @@ class Kaching:
             try:
                 await self._refresh(leadership)
             except (Blocked, Unreachable, NoAnswer) as error:
-                self._complain(f"no word that counts: {error}; {_what_holds(self._held(leadership))}")
+                self._complain(f"the authority gave no valid answer: {error}; {_what_holds(self._held(leadership))}")
                 asked_for = error.seconds if isinstance(error, Busy) else 0.0
                 pause = max(asked_for, self._jittered(retry.failed()))
             else:
@@ -244,8 +244,9 @@ def _ended(said: facts.License, held: Known | None, now_ms: int) -> facts.Licens
 def _what_holds(held: Known | None) -> str:
     if held is None:
         return "no license is held"
-    until = time_text(held.body["valid_until"])
-    return f"the license held is {held.body['status']} until {until}, then its grace period begins"
+    if held.body["status"] != "active":
+        return f"the license remains {held.body['status']}"
+    return f"the license held is active until {time_text(held.body['valid_until'])}, then its grace period begins"
 
 
 # --- requests and answers ---------------------------------------------------------------------------------------------

@@ -226,11 +226,19 @@ async def test_a_missing_answer_uses_up_grace_and_then_blocks_outbound_traffic(
             phases.append(office.license)
     assert list(dict.fromkeys(phases)) == ["ACTIVE", "GRACE", "EXPIRED"]
     assert len(office.facts) == 1, "no word is no fact"
-    assert office.provider.trouble is not None and "no word that counts" in office.provider.trouble
+    assert office.provider.trouble is not None and "no valid answer" in office.provider.trouble
     assert "the license held is active until 2026-01-01T00:01:00.000+00:00" in office.provider.trouble
     office.authority.change({"outage": "none", "retry_after_s": 0, "forged": False, "clock_ms": 0})
     await office.run(RETRY_SECONDS_MAX + 5)
     assert office.license == "ACTIVE" and office.provider.trouble is None
+
+
+async def test_an_outage_after_a_refusal_promises_no_grace_period(office: Office) -> None:
+    office.authority.change({"status": "suspended"})
+    await office.run(5)
+    office.authority.change({"outage": "error"})
+    await office.run(10)
+    assert office.provider.trouble.endswith("the license remains suspended")
 
 
 async def test_the_wait_between_attempts_increases(office: Office) -> None:
