@@ -252,7 +252,7 @@ project:
       by: [proposer, operator, node]
       guards: [electorate_valid]
       inputs: DescribedProfiles
-      effect: begin_election_v2
+      effect: begin_election_v3
       aliases: [PROFILES_LOADED]
       why: Begins an election by fixing the roles to fill, the electors, and the number of votes needed.
     COUNCIL_ROLE_CLAIMED:
@@ -291,7 +291,7 @@ project:
       region: council
       from: [TOOLING_SYNC, READY]
       to: READY
-      guards: [tools_green_or_unused_v2]
+      guards: [tools_green, tools_pinned_or_unneeded]
       inputs: Tools
       effect: pin_tools
       aliases: [MCP_GREEN]
@@ -302,7 +302,7 @@ project:
       to: ELECT
       guards: [member_named, operator_or_quorum]
       inputs: Ejection
-      effect: unseat_member
+      effect: unseat_member_v2
       aliases: [EJECT]
       why: Removes one member from the council. A new election fills that role.
     COUNCIL_REELECTION_CALLED:
@@ -310,8 +310,8 @@ project:
       from: [ELECT, TOOLING_SYNC, READY]
       to: ELECT
       guards: [operator_or_quorum]
-      inputs: Reelection
-      effect: clear_council
+      inputs: ReelectionCall
+      effect: clear_council_v2
       aliases: [RE_ELECT]
       why: Removes all members from the council, and begins a new election.
 

@@ -7,6 +7,8 @@ revoked identity do not count.
 
 Where the cluster forms the council, agents are asked and nodes vote by themselves. So an agent that people took a role
 from cannot claim it there again, until a re-election or new rules.
+
+The tools belong to the project's work and not to the members, so an election leaves them as they are.
 """
 
 from __future__ import annotations
@@ -135,6 +137,21 @@ class Reelection(Inputs, frozen=True):
     election: Count = 0
     member_set_hash: str = ""
     votes: Ballots = ()
+
+    def __post_init__(self) -> None:
+        _check_ballots(self.votes)
+
+
+@inputs
+class ReelectionCall(Inputs, frozen=True):
+    """Why all members are removed. Needs votes on the current member set, which may be empty, unless an operator
+    signs. With ``end_formation``, the cluster no longer offers the roles or votes by itself."""
+
+    reason: Text
+    election: Count = 0
+    member_set_hash: str = ""
+    votes: Ballots = ()
+    end_formation: bool = False
 
     def __post_init__(self) -> None:
         _check_ballots(self.votes)
@@ -294,6 +311,21 @@ def begin_election_v2(c: Context) -> Mapping[str, Any]:
 
 
 @effect
+def begin_election_v3(c: Context) -> Mapping[str, Any]:
+    """Start a new election with the given rules. Earlier removals end, unless a node repeats the rules by itself. If a
+    node only replaces electors that have left the cluster, the election goes on with its claims."""
+    held, sent, known = c.regions.council, c.inputs, c.registry.cluster.identities.entries
+    formation = None if sent.formation is None else sent.formation.kept
+    electors = replace(held, electorate=tuple(sorted(map(normalise, sent.electorate))), threshold=sent.threshold)
+    by_itself = c.signer == c.principal and "node" in c.roles
+    is_same = (held.phase, held.planned_roles, held.formation) == ("ELECT", sent.roles, formation)
+    if by_itself and is_same and any(known[elector].retired for elector in held.electorate):
+        return {"council": electors}
+    rules = replace(electors, planned_roles=sent.roles, formation=formation)
+    return {"council": replace(_next_election(rules), removed=held.removed if by_itself else UNSET)}
+
+
+@effect
 def claim_role(c: Context) -> Mapping[str, Any]:
     """Record the claim. It holds until the council is certified or the role is released."""
     claims = {**c.regions.council.claims, c.inputs.role: Claim(c.inputs.agent, c.principal)}
@@ -384,6 +416,26 @@ def tools_green_or_unused_v2(c: Context) -> Verdict:
     return tools_green_or_unused(c if c.inputs.pins else c._replace(stamp_us=c.stamp_us - facts.KEPT_MS * 1000))
 
 
+@guard
+def tools_pinned_or_unneeded(c: Context) -> Verdict:
+    """Reads the council's pins, the facts about tools and the signer; refuses to pin no tool if one was reported within
+    the last day, unless an operator signs or the council has been ready without tools before."""
+    council = c.regions.council
+    if c.inputs.pins:
+        return passed("the council's tools are pinned")
+    if (council.basis and not council.tool_pins) or signed_by_operator(c):
+        return passed("the council uses no tools")
+    since_ms, reported = c.now_ms - facts.KEPT_MS, c.registry.facts.entries.values()
+    known = sorted(each.subject for each in reported if each.kind == "tool" and each.expires_at > since_ms)
+    if not known:
+        return passed("the council uses no tools")
+    command = f"swoosh propose COUNCIL_TOOLING_SYNCED --project {c.project} --key operator.pem"
+    return refused(
+        f"tools are known here ({', '.join(known[:10])}); pin those that the council uses, or let an operator say once "
+        f"""that it uses none: {command} --inputs '{{"content_hash": "{c.inputs.content_hash}"}}'"""
+    )
+
+
 @effect
 def pin_tools(c: Context) -> Mapping[str, Any]:
     """Record the pins, and the content that the council is ready for."""
@@ -439,6 +491,23 @@ def unseat_member(c: Context) -> Mapping[str, Any]:
 def clear_council(c: Context) -> Mapping[str, Any]:
     """Remove all members and claims."""
     return {"council": _new_election(c.regions.council, {})}
+
+
+@effect
+def unseat_member_v2(c: Context) -> Mapping[str, Any]:
+    """Remove one member, and remember that. The others keep their roles as claims, which the new election must certify
+    again."""
+    council, role = c.regions.council, c.inputs.role
+    claims = {each.role: Claim(each.agent, each.principal) for each in council.members if each.role != role}
+    taken = tuple(each for each in council.members if each.role == role)
+    return {"council": _with_removed(replace(_next_election(council), claims=claims), council, taken)}
+
+
+@effect
+def clear_council_v2(c: Context) -> Mapping[str, Any]:
+    """Remove all members and claims. If the inputs say so, the cluster stops forming the council by itself."""
+    council = _next_election(c.regions.council)
+    return {"council": replace(council, formation=None) if c.inputs.end_formation else council}
 
 
 # --- before a vote is in a certificate --------------------------------------------------------------------------------
@@ -541,6 +610,20 @@ def _new_election(council: Council, claims: dict[str, Claim]) -> Council:
         formation=council.formation,
         election=council.election + 1,
         claims=claims,
+    )
+
+
+def _next_election(council: Council) -> Council:
+    """The council at the start of another election, with the same rules and tools, and without members or claims."""
+    return Council(
+        phase=council.phase,
+        planned_roles=council.planned_roles,
+        electorate=council.electorate,
+        threshold=council.threshold,
+        formation=council.formation,
+        election=council.election + 1,
+        tool_pins=council.tool_pins,
+        basis=council.basis,
     )
 
 
