@@ -335,6 +335,31 @@ paths:
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /council/tasks:
+    get:
+      tags: [reads]
+      operationId: councilTasks
+      summary: "The tasks of a council with their results: those of the running plan, and then the finished ones of earlier cycles"
+      parameters:
+        - {name: limit, in: query, schema: {type: integer, maximum: 1000, default: 50}}
+        - {name: offset, in: query, schema: {type: integer, default: 0}}
+        - {name: task, in: query, description: "Only the task with this id", schema: {type: string}}
+        - {$ref: "#/components/parameters/project"}
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxStaleness"}
+        - {$ref: "#/components/parameters/minIndex"}
+      responses:
+        "200":
+          description: "A page of tasks"
+          content: {application/json: {schema: {$ref: "#/components/schemas/CouncilTasks"}}}
+        "400": {$ref: "#/components/responses/Refused"}
+        "401": {$ref: "#/components/responses/Unsigned"}
+        "404":
+          description: The project does not exist
+          content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
+        "500": {$ref: "#/components/responses/Refused"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /board:
     get:
       tags: [reads]
@@ -392,7 +417,7 @@ paths:
       summary: "Whether this server lets the web page take actions, and for which project and user"
       responses:
         "200":
-          description: "On a node, `can_act` is always false. `project` is set if exactly one project has a board"
+          description: "On a node, `can_act` and `can_judge` are always false. `project` is set if exactly one project has a board"
           content:
             application/json:
               schema:
@@ -400,6 +425,7 @@ paths:
                 required: [can_act, project, user]
                 properties:
                   can_act: {type: boolean}
+                  can_judge: {type: boolean}
                   project: {type: [string, "null"]}
                   user: {type: [string, "null"]}
         "401": {$ref: "#/components/responses/Unsigned"}
@@ -1094,6 +1120,8 @@ paths:
                 required: [council_id, artifacts, state_hash]
                 properties:
                   council_id: {type: string}
+                  condition: {$ref: "#/components/schemas/Condition"}
+                  waiting_for: {$ref: "#/components/schemas/WaitingFor"}
                   artifacts:
                     type: array
                     items:
@@ -1104,6 +1132,7 @@ paths:
                         reference: {type: string}
                         agent_id: {type: string}
                         task: {type: string}
+                        cycle: {type: integer}
                         plan_hash: {$ref: "#/components/schemas/Hash"}
                       additionalProperties: false
                   erased: {$ref: "#/components/schemas/WhooshErasure"}
@@ -1881,9 +1910,9 @@ components:
         task_id: {type: string}
         status: {type: string}
         ucxl_address: {type: string}
-        removed: {const: true, description: "The task was removed after the retention period. Left out otherwise, as are the next two"}
+        removed: {const: true, description: "The task was removed after the retention period. Left out otherwise"}
         outcome: {enum: [merged, completed, dropped], description: How the removed task had ended}
-        finished_at: {type: string, description: When the removed task had ended}
+        finished_at: {type: string, description: "When the removed task, or the plan of a council's task, had ended"}
         ignored: {type: boolean}
         reason: {type: string}
         warnings: {type: array, items: {type: string}, description: "What was not kept as it was sent. Left out if all was"}
@@ -1912,6 +1941,8 @@ components:
       type: object
       required: [id, name, council_id, team_id, brief, repository, status, phase, quarantined, created_at]
       properties:
+        condition: {$ref: "#/components/schemas/Condition"}
+        waiting_for: {$ref: "#/components/schemas/WaitingFor"}
         id: {type: string}
         name: {type: string}
         council_id: {type: string}
@@ -1943,6 +1974,8 @@ components:
       type: object
       required: [council_id, project_id, project_name, repository, project_brief, status, phase, election, core_roles, optional_roles, members, member_set_hash, formation_deadline, ucxl_address, state_hash]
       properties:
+        condition: {$ref: "#/components/schemas/Condition"}
+        waiting_for: {$ref: "#/components/schemas/WaitingFor"}
         council_id: {type: string}
         project_id: {type: string}
         project_name: {type: string}
@@ -1985,9 +2018,11 @@ components:
         evidence: {type: [string, "null"]}
         result: {type: [string, "null"], description: "The result of a completed task, or its hash"}
         reason: {type: [string, "null"], description: Why it was last opened again}
-        removed: {const: true, description: "The task was removed after the retention period. Left out otherwise, as are the next two"}
+        cycle: {type: integer, description: "For a council's task, the number of its cycle"}
+        delivered: {type: boolean, description: "For a council's task whose plan has ended. It is false if an operator dropped the plan"}
+        removed: {const: true, description: "The task was removed after the retention period. Left out otherwise"}
         outcome: {enum: [merged, completed, dropped], description: How the removed task had ended}
-        finished_at: {type: string, description: When the removed task had ended}
+        finished_at: {type: string, description: "When the removed task, or the plan of a council's task, had ended"}
         ucxl_address: {type: string}
       additionalProperties: false
 
@@ -1995,6 +2030,8 @@ components:
       type: object
       required: [id, team_name, status, phase, task_title, task_description, repository_url, ucxl_address, members, tasks, created_at, state_hash]
       properties:
+        condition: {$ref: "#/components/schemas/Condition"}
+        waiting_for: {$ref: "#/components/schemas/WaitingFor"}
         id: {type: string}
         team_name: {type: string}
         status: {type: string}
@@ -2049,6 +2086,7 @@ components:
         reasons: {type: array, items: {type: string}}
         state_hash: {type: string, description: "The project's current state hash. It is empty if the request was refused before the state was read"}
         hlc_last: {type: string}
+        opens_in_ms: {type: integer, description: "If the transition's window is closed, the time until it opens. `Retry-After` has it in whole seconds. It is exact for tides, and an estimate for beats"}
         quarantined: {type: boolean}
         retryable: {type: boolean, description: The same proposal may succeed later}
         help: {type: string, description: "Advice on what to do next"}
@@ -2166,6 +2204,8 @@ components:
                   record_hash: {type: string, description: "The hash of the newest WAL record. It is empty if there is none"}
                   hlc_last: {$ref: "#/components/schemas/HLC"}
                   quarantined: {type: boolean}
+                  condition: {$ref: "#/components/schemas/Condition"}
+                  waiting_for: {$ref: "#/components/schemas/WaitingFor"}
                   phases: {type: object, additionalProperties: {type: string}}
                 additionalProperties: false
 
@@ -2278,6 +2318,57 @@ components:
             additionalProperties: false
       additionalProperties: false
 
+    Condition:
+      enum: [running, degraded, held, closed, erased]
+      description: "A degraded project goes on, in its license's grace period or with an unhealthy environment. A held one is paused, quarantined, in recovery or without a license"
+
+    WaitingFor:
+      description: "What the project waits for, beginning with any holds"
+      type: array
+      items:
+        type: object
+        required: [what, who, step, remedies, opens_in_ms]
+        properties:
+          what: {type: string, description: "Text for people"}
+          who: {enum: [operator, admin, policy signer, agents, members, electors, helper, leader, effect receiver, clock]}
+          step: {type: [string, "null"], description: "The transition that ends the wait"}
+          opens_in_ms: {type: [integer, "null"], description: "While the window of that transition is closed, the time until it opens"}
+          remedies:
+            type: array
+            items: {type: object, required: [purpose, command], properties: {purpose: {type: string}, command: {type: string}}, additionalProperties: false}
+        additionalProperties: false
+
+    CouncilTasks:
+      allOf:
+        - {$ref: "#/components/schemas/Provenance"}
+        - type: object
+          required: [project, tasks, total, removed]
+          properties:
+            project: {type: string}
+            total: {type: integer}
+            removed: {type: integer, description: "The number of tasks that were removed after the retention period"}
+            tasks:
+              type: array
+              items:
+                type: object
+                required: [id, title, cycle, stage, agent, result, evidence, verdicts, rejections, result_id, part_hash, can_be_judged]
+                properties:
+                  id: {type: string, description: "If a later plan has used the id again, it ends in `@` and the cycle"}
+                  title: {type: string}
+                  cycle: {type: integer}
+                  stage: {enum: [in review, rejected, claimed, open, done, accepted, delivered, plan dropped]}
+                  agent: {type: string}
+                  result: {type: string}
+                  evidence: {type: string}
+                  verdicts:
+                    type: array
+                    items: {type: object, required: [by, verdict, reason], properties: {by: {type: string}, verdict: {enum: [approve, reject]}, reason: {type: string}}, additionalProperties: false}
+                  rejections: {type: array, items: {type: string}, description: "The reasons for which earlier results were rejected"}
+                  result_id: {type: string, description: "It changes whenever the task gets or loses a result"}
+                  part_hash: {type: string, description: "The `current_state_hash` for a step about this task"}
+                  can_be_judged: {type: boolean, description: "Whether its plan is in REVIEW"}
+                additionalProperties: false
+
     NextSteps:
       allOf:
         - {$ref: "#/components/schemas/Provenance"}
@@ -2285,6 +2376,8 @@ components:
           required: [project, seq, boxes, last, steps]
           properties:
             project: {type: string}
+            condition: {$ref: "#/components/schemas/Condition"}
+            waiting_for: {$ref: "#/components/schemas/WaitingFor"}
             seq: {type: integer}
             first_seq: {type: integer, description: "The oldest record that is kept"}
             boxes:
@@ -2621,6 +2714,7 @@ components:
           required: [project, source, window_id, active_window_id, classes]
           properties:
             project: {type: string}
+            pressure_percent: {type: integer, description: "By how much the tide lengthens Retry-After now"}
             source: {enum: [backbeat, tidal, always_open]}
             window_id: {type: [string, "null"], description: "The current window. It is null if it is unknown, or if callers may choose any"}
             active_window_id: {type: string, description: "The window of the project's last work, or empty"}
@@ -2825,6 +2919,10 @@ components:
         quarantined: {type: [boolean, "null"]}
         degraded: {type: [boolean, "null"]}
         recovering: {type: [boolean, "null"]}
+        condition: {oneOf: [{$ref: "#/components/schemas/Condition"}, {type: "null"}]}
+        waiting_for:
+          description: "It is null if there is no such project, or if this node's other reads need a token"
+          oneOf: [{$ref: "#/components/schemas/WaitingFor"}, {type: "null"}]
         hlc_last: {type: [string, "null"]}
         state_hash: {type: [string, "null"]}
         cluster_hash: {type: [string, "null"]}

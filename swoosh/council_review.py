@@ -49,6 +49,10 @@ class CouncilReview:
         """Whether anybody whose verdict counts has judged the task."""
         return bool(self.operators_verdict(task) or self.count(task, APPROVE) or self.count(task, REJECT))
 
+    def has_reviewers_left(self, task: Task) -> bool:
+        """Whether a member other than its owner has yet to judge the task."""
+        return any(principal != task.owner and principal not in task.verdicts for principal in self.seats)
+
     def operators_verdict(self, task: Task) -> Verdict | None:
         """The verdict of somebody who is still an operator of the project, if there is one.
 

@@ -223,6 +223,8 @@ class Refused(msgspec.Struct, frozen=True, tag=True):
     of the project that it concerns changes. Empty if the chart in force does not allow that.
 
     ``findings`` are what policy found in the request: rule, severity, location and hash of the value.
+
+    ``opens_in_ms`` says when the transition's window opens, if that is closed. The node that answers adds it.
     """
 
     code: Code
@@ -238,6 +240,7 @@ class Refused(msgspec.Struct, frozen=True, tag=True):
     record: dict[str, Any] | None = None
     findings: tuple[dict[str, str], ...] = ()
     part_hash: str = ""
+    opens_in_ms: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class FactAccepted(msgspec.Struct, frozen=True, tag=True):

@@ -16,7 +16,9 @@ import click
 
 from cluster.cli.disks import print_disks
 from cluster.cli.erased import erasure_in, sentence_about
+from cluster.cli.project_status import attention_lines, status_in, status_lines, summary
 from cluster.cli.shared import (
+    PROJECTS_READ,
     Connection,
     connected,
     fail,
@@ -31,6 +33,7 @@ from cluster.cli.shared import (
 )
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, ClientError, Policy, Rejected
+from swoosh.project_status import Condition
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 
 WATCH_SECONDS = 1.0
@@ -94,6 +97,7 @@ class Survey:
 
     ``members`` is what a node that answered knows of every member, from `GET /members`; only ``swoosh status`` asks.
     ``refusal`` is why no node told it. ``removed`` are former members that have answered; their reports do not count.
+    ``projects`` is the first page of `GET /projects`, for which also only ``swoosh status`` asks.
     """
 
     reports: dict[str, Report]
@@ -101,6 +105,7 @@ class Survey:
     members: dict[str, Report] = field(default_factory=dict)
     refusal: str = ""
     removed: tuple[str, ...] = ()
+    projects: Report = field(default_factory=dict)
 
     def without_removed(self) -> Survey:
         """The same without the reports of former members, which no longer hear of the cluster."""
@@ -255,6 +260,15 @@ async def known_members(
     return combined({answer["node"]: {row["id"]: row for row in answer["members"]} for answer in told}), refusal
 
 
+async def first_projects(endpoints: Sequence[str], timeout: float, token: str | None) -> Report:
+    """Return the first page of projects from the first of these nodes that gives it, and otherwise no page."""
+    for endpoint in endpoints:
+        page = await _ask(endpoint, timeout, "/projects", token, limit=PROJECTS_READ, consistency="local")
+        if isinstance(page, dict):
+            return page
+    return {}
+
+
 def combined(found: Mapping[str, Mapping[str, Report]]) -> dict[str, Report]:
     """The answer that covers most members, and which nodes cannot reach a member that others can.
 
@@ -291,6 +305,8 @@ async def _ask(
 def status(connection: Connection, watch: bool) -> None:
     """Show each node with its problems and its disk, and how many more nodes may fail.
 
+    It also lists the projects that are held or degraded, or wait for a person, with what to type.
+
     Exit 2 without a majority, 3 if nodes disagree, 4 if no node answers.
     """
     patience = min(connection.timeout, STATUS_SECONDS)
@@ -300,7 +316,9 @@ def status(connection: Connection, watch: bool) -> None:
             survey(connection.endpoints, patience),
             known_members(connection.endpoints, patience, connection.token),
         )
-        return replace(found.without_removed(), members=members, refusal=refusal)
+        answering = [each for each in connection.endpoints if each not in found.silent]
+        page = await first_projects(answering, patience, connection.token) if found.leader else {}
+        return replace(found.without_removed(), members=members, refusal=refusal, projects=page)
 
     async def show() -> Verdict:
         clock = SystemClock()
@@ -320,12 +338,13 @@ def status(connection: Connection, watch: bool) -> None:
 
 def print_status(found: Survey, *, as_json: bool = False) -> None:
     """Print the status table and a summary."""
-    agreement = found.agreement()
+    agreement, projects = found.agreement(), found.projects.get("projects", [])
     if as_json:
         agree = agreement._asdict() if agreement else None
         said = {"nodes": found.reports, "members": found.members, "silent": found.silent, "leader": found.leader}
-        summary = {"verdict": found.verdict.name.lower(), "faults_left": found.faults_left, "agree": agree}
-        print_json({**said, **summary, "warnings": list(found.warnings())})
+        overall = {"verdict": found.verdict.name.lower(), "faults_left": found.faults_left, "agree": agree}
+        statuses = {row["project"]: status for row in projects if (status := status_in(row))}
+        print_json({**said, **overall, "warnings": list(found.warnings()), "projects": statuses})
         return
     print_table(STATUS_COLUMNS, found.rows())
     print_disks(found.reports)
@@ -338,6 +357,12 @@ def print_status(found: Survey, *, as_json: bool = False) -> None:
         )
     for warning in found.warnings():
         say(warning)
+    for line in attention_lines(projects):
+        say(line)
+    if found.projects.get("next"):
+        say(
+            f"Only the first {len(projects)} of {found.projects['total']} projects were checked; see `swoosh projects`."
+        )
     if found.verdict is Verdict.NO_LEADER:
         missing = f": {', '.join(found.unreachable)} cannot be reached" if found.unreachable else " yet"
         say(f"NO MAJORITY{missing}. Nothing can be written until a majority of the members is connected.")
@@ -366,6 +391,9 @@ def health(connection: Connection, project: str) -> None:
             say(f"{node}: {report['reason']}")
     for remark in (*found.changes_of_members(), *found.differences()):
         say(remark)
+    newest = max(found.reports.values(), key=lambda report: int(report["consensus"]["last_applied"]), default={})
+    if (state := status_in(newest)) and (project != DEFAULT_PROJECT or state.condition is not Condition.RUNNING):
+        say("\n".join(status_lines(project, state)))
     if found.verdict:
         raise click.exceptions.Exit(int(found.verdict))
     if project != CLUSTER and all(report["state_hash"] is None for report in found.reports.values()):
@@ -375,17 +403,26 @@ def health(connection: Connection, project: str) -> None:
 @click.command(epilog="Example: swoosh projects --endpoint http://127.0.0.1:8101")
 @connected
 def projects(connection: Connection) -> None:
-    """List all projects with their phases."""
+    """List all projects with their phases, and what each waits for.
+
+    `swoosh explain --project NAME` says more, and what to type.
+    """
 
     async def ask(client: Client) -> list[dict[str, Any]]:
         return [row async for row in projects_of(client)]
 
     found = connection.ask(ask)
     rows = (
-        (row["project"], _lifecycle(row["phases"]), row["phases"].get("Execution"), short(row["state_hash"]))
+        (
+            *(row["project"], _lifecycle(row["phases"]), row["phases"].get("Execution"), short(row["state_hash"])),
+            *(row.get("condition"), summary(status_in(row))),
+        )
         for row in found
     )
-    connection.show(found, ("PROJECT", "LIFECYCLE", "EXECUTION", "STATE-HASH"), rows)
+    connection.show(found, ("PROJECT", "LIFECYCLE", "EXECUTION", "STATE-HASH", "CONDITION", "WAITS FOR"), rows)
+    if not connection.as_json:
+        for line in attention_lines(found):
+            say(line)
 
 
 def _lifecycle(phases: Mapping[str, str]) -> str | None:

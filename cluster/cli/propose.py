@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 import click
 
+from cluster.cli.project_status import read_status, status_lines
 from cluster.cli.shared import (
     UNKNOWN_EXIT,
     Connection,
@@ -29,7 +30,9 @@ from cluster.cli.shared import (
 from swoosh.client import Accepted, Client, Key, Outcome, Refused, Rejected, Unknown
 from swoosh.client.client import OnStale
 from swoosh.outcome import CONDITIONS, Code, GuardOutcome
+from swoosh.project_status import ProjectStatus
 from swoosh.proposal import CLUSTER
+from swoosh.text import legible
 
 
 def _intent(command: Any) -> Any:
@@ -121,7 +124,8 @@ def explain(
     """Show whether TRANSITION would be accepted now, without changing anything.
 
     It shows the result of each guard (a condition of the transition), the fields that would change, and the state hash
-    for `swoosh propose --head`. Without TRANSITION, it checks every transition that the current phases allow.
+    for `swoosh propose --head`. Without TRANSITION, it says which steps move the project on, and who takes them.
+    The JSON output then has the outcome of every transition that the current phases allow.
     """
     values = read_object(inputs, "--inputs")
 
@@ -139,7 +143,21 @@ def explain(
     elif transition:
         _print_verdict(transition, verdicts[transition])
     else:
+        _print_outlook(project, connection.ask(lambda client: read_status(client, project)), verdicts)
+
+
+def _print_outlook(project: str, status: ProjectStatus | None, verdicts: dict[str, Outcome]) -> None:
+    """Print the steps that move the project on, and then the others that this key could take as they are.
+
+    Without a status, as for @cluster, every transition is listed with its outcome.
+    """
+    if status is None:
         print_table(("TRANSITION", "WOULD BE", "BECAUSE"), (_summary(*each) for each in verdicts.items()))
+        return
+    click.echo(legible("\n".join(status_lines(project, status, with_steps=True))))
+    if accepted := [name for name, outcome in verdicts.items() if isinstance(outcome, Accepted)]:
+        click.echo(f"With this key and no further inputs, these would be accepted now: {', '.join(accepted)}")
+    say("`swoosh transitions NAME` lists the inputs of a transition, and `swoosh explain NAME` checks it.")
 
 
 class Step(NamedTuple):

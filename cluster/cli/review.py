@@ -34,6 +34,7 @@ from cluster.agents.policy.views.source import Source
 from cluster.cli.acting import perform
 from cluster.cli.board import ask, ask_with_git, now_ms, users_home, your_key
 from cluster.cli.choices import Choice, choose, is_interactive
+from cluster.cli.council_tasks import NO_TASKS, PAGE, has_council, read_council_tasks, review_council, say_status
 from cluster.cli.pager import edited, show_paged, wants_colour
 from cluster.cli.plan_review import PlanReview
 from cluster.cli.shared import Connection, connected, fail, project_option, run, say
@@ -68,10 +69,19 @@ def review(connection: Connection, project: str, key: Key, merged: bool) -> None
     lines of the diff. A verdict counts only for the commit that was shown. The plan for a goal is shown as by `swoosh
     plan`. A stuck task can be retried or dropped. At the end, everything else that needs you is listed.
 
+    The tasks of a council's plan need no repository. Your verdict on one decides alone. All of them are sent at the
+    end, as soon as the review window is open.
+
     With --merged, the tasks with the heaviest findings come first. You keep each, revert it, or ask for a follow-up.
     """
     if not is_interactive():
         fail(_NO_TERMINAL_FOR_MERGED if merged else _NO_TERMINAL)
+    council = NO_TASKS if merged else ask(connection, lambda client: read_council_tasks(client, project, limit=PAGE))
+    if council.total or (not merged and has_council(connection, project)):
+        review_council(connection, project, key, council.tasks)
+        say_status(connection, project)
+        if not ask(connection, lambda client: Board(client, project).excerpt(each=1)).board.tasks:
+            return
     session = Session(connection, project, key, users_home("review"))
     if merged:
         session.go_through_merged()

@@ -18,7 +18,7 @@ from cluster.agents.policy.revert import first_revert_id
 from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.views.source import Source
-from cluster.cli import answers, steering, task_diff, task_logs, verdicts
+from cluster.cli import answers, council_tasks, steering, task_diff, task_logs, verdicts
 from cluster.cli.acting import act
 from cluster.cli.board import ask, ask_with_git, home_here, now_ms, task_argument, users_home, your_key
 from cluster.cli.completion import task_ids
@@ -49,7 +49,7 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
 
     What needs you comes first, then what is under way, then what is open, in the order in which agents take it. On a
     large board, only the first tasks of each state are listed. The JSON output has all of them. Tasks that were removed
-    after the retention period are only counted.
+    after the retention period are only counted. A council's tasks are listed apart, with those of earlier cycles.
     """
 
     async def read(client: Client) -> Excerpt:
@@ -62,9 +62,22 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
     seen, names, queue, usage, pools = ask(connection, read)
     if not seen.tasks and (erased := connection.ask(lambda client: notice_of(client, project))):
         say(erased)
+    limit = None if everything or connection.as_json else council_tasks.LISTED
+    council = connection.ask(lambda client: council_tasks.read_council_tasks(client, project, limit=limit))
     if connection.as_json:
         kept = {name: task for name, task in seen.tasks.items() if not task.removed}
-        print_json(msgspec.to_builtins({"rules": seen.rules, "tasks": kept, "removed": seen.totals.removed}))
+        of_council = {"council_tasks": council.tasks} if council.tasks else {}
+        print_json(
+            msgspec.to_builtins({"rules": seen.rules, "tasks": kept, "removed": seen.totals.removed, **of_council})
+        )
+        return
+    if council.total or council.removed:
+        council_tasks.print_council_tasks(council)
+        council_tasks.say_status(connection, project)
+        if not seen.tasks:
+            return
+    elif not seen.tasks and council_tasks.has_council(connection, project):
+        council_tasks.say_status(connection, project)
         return
     now, rows = now_ms(), []
     shown = listing.in_order(seen, names) if everything else listing.most_urgent(seen, names)
@@ -119,7 +132,14 @@ def show(connection: Connection, project: str, task: str) -> None:
     seen, queue, usage, pools = ask(connection, read)
     found = seen.tasks.get(task)
     if found is None:
-        fail(f"there is no task {task}; `swoosh tasks --all` lists them")
+        planned = council_tasks.find_council_task(connection, project, task)
+        if planned is None:
+            fail(f"there is no task {task}; `swoosh tasks --all` lists them")
+        if connection.as_json:
+            print_json(planned)
+        else:
+            click.echo(council_tasks.details(planned))
+        return
     if connection.as_json:
         print_json(msgspec.to_builtins(found))
         return

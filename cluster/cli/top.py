@@ -24,6 +24,7 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
+from cluster.cli.project_status import status_in, status_lines
 from cluster.cli.shared import Connection, connected, plain, projects_of, run, short
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, ClientError
@@ -134,6 +135,9 @@ def _members(members: Document) -> Table:
     return table
 
 
+_STYLES = {"held": "red", "degraded": "yellow"}
+
+
 def _projects(view: View, news: News, most: int) -> Group:
     rows = view.rows(news)
     chosen = min(view.chosen, max(0, len(rows) - 1))
@@ -143,7 +147,11 @@ def _projects(view: View, news: News, most: int) -> Group:
         about += f", filter: {view.search}{'▏' if view.typing else ''}"
     table = _table("PROJECT", "PHASES", "STEPS", "LAST STEP")
     for number, row in enumerate(rows[first : first + most], start=first):
-        style = "reverse" if number == chosen else "red" if row["quarantined"] else None
+        style = (
+            "reverse"
+            if number == chosen
+            else _STYLES.get(row.get("condition") or ("held" if row["quarantined"] else ""))
+        )
         table.add_row(plain(row["project"]), _phases(row), str(row["seq"]), _moment(row["hlc_last"]), style=style)
     return Group(Text(about, style="bold"), table)
 
@@ -151,7 +159,8 @@ def _projects(view: View, news: News, most: int) -> Group:
 def _phases(row: Document) -> str:
     """The phases that matter most; all of them are shown when the project is opened."""
     shown = ("Lifecycle", "Ingestion", "Council", "Environment", "Execution")
-    return " ".join(row["phases"][name] for name in shown if name in row["phases"])
+    condition = [f"({row['condition']})"] if row.get("condition") in _STYLES else []
+    return " ".join([*(row["phases"][name] for name in shown if name in row["phases"]), *condition])
 
 
 def _moment(hlc: str) -> str:
@@ -163,7 +172,8 @@ def _project(row: Document) -> Group:
     for region, phase in row["phases"].items():
         table.add_row(region, phase)
     about = f"{row['project']}  {row['seq']} steps, the last at {_moment(row['hlc_last'])}"
-    return Group(Text(about, style="bold"), table)
+    waits = map(plain, status_lines(row["project"], status)) if (status := status_in(row)) else ()
+    return Group(Text(about, style="bold"), *waits, table)
 
 
 def _refusals(refusals: list[Document], project: str | None) -> Table:

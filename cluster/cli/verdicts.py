@@ -7,13 +7,17 @@ from collections.abc import Sequence
 
 import click
 
+from cluster.agents.actions.base import Sender
+from cluster.agents.actions.council import CouncilVerdict
 from cluster.agents.actions.verdicts import AllowPush, Approve, Reject
 from cluster.agents.policy.goals import awaited_proposal
 from cluster.agents.policy.text import one_line
 from cluster.cli.acting import act, find_task
 from cluster.cli.board import ask, ask_with_git, home_here, task_argument, your_key
+from cluster.cli.council_tasks import read_council_tasks, send_verdicts
 from cluster.cli.shared import Connection, connected, fail, project_option, say
-from swoosh.client import Board, Key
+from swoosh.client import Board, Client, Key
+from swoosh.council_tasks import CouncilTask
 from swoosh.hashing import names_result
 from swoosh.state import BoardTask, LineComment
 
@@ -46,6 +50,9 @@ def approve(connection: Connection, project: str, key: Key, task: str, reason: s
 
     If TASK is a goal, this accepts its plan, and the plan's tasks are added to the board.
     """
+    if planned := _planned_task(connection, project, task, commit):
+        send_verdicts(connection, project, key, [CouncilVerdict(task, planned.result_id, "approve", reason)])
+        return
     found = find_task(connection, project, task)
     work = _judged(task, found, commit)
     act(connection, project, key, Approve(task, work, reason))
@@ -76,6 +83,11 @@ def reject(
 
     The task is opened again, and its next attempt gets your reason and comments.
     """
+    if planned := _planned_task(connection, project, task, commit):
+        if comments:
+            fail("the task of a council's plan has no lines to comment on; put your comments into the reason")
+        send_verdicts(connection, project, key, [CouncilVerdict(task, planned.result_id, "reject", reason)])
+        return
     found = find_task(connection, project, task)
     work = _judged(task, found, commit)
     if comments and work in (found.commit, found.evidence):  # otherwise the statechart refuses, and says why
@@ -105,6 +117,19 @@ def allow_push(connection: Connection, project: str, key: Key, task: str, commit
     work = _judged(task, find_task(connection, project, task), commit)
     act(connection, project, key, AllowPush(task, work))
     say(one_line(f"allow-push: {task}, {work}"))
+
+
+def _planned_task(connection: Connection, project: str, name: str, evidence: str) -> CouncilTask | None:
+    """Return the council's task with this id, unless the board has one. It must still have the evidence, if given."""
+
+    async def read(client: Client) -> CouncilTask | None:
+        planned = next(iter((await read_council_tasks(client, project, task=name)).tasks), None)
+        return None if planned is None or await Sender(Board(client, project)).find(name) else planned
+
+    planned = ask(connection, read)
+    if planned and evidence and not names_result(evidence, planned.evidence):
+        fail(f"the result of task {name} is now {planned.evidence or 'missing'}; read it, and judge again")
+    return planned
 
 
 def _judged(name: str, task: BoardTask, commit: str) -> str:

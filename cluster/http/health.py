@@ -13,6 +13,7 @@ from typing import Any, Literal, NamedTuple
 from aiohttp import web
 
 from cluster.http import responses
+from cluster.http.project_status import status_fields
 from cluster.http.request import NODE, READ_THROTTLE, head_of, number, project_of
 from cluster.node.node import Node
 from cluster.providers.outbox import Outbox
@@ -21,6 +22,7 @@ from cluster.raft.driver import Role
 from cluster.telemetry import logs
 from cluster.telemetry.metrics import Gauges
 from swoosh import state
+from swoosh.project_status import condition_of
 from swoosh.state import Project
 
 routes = web.RouteTableDef()
@@ -79,7 +81,7 @@ async def get_health(request: web.Request) -> web.Response:
             "installs": installs_of(node),
             "lastSnapshotHLC": None if snapshot is None else snapshot.last_applied_hlc,
             "walLag": raft.commit_index - raft.applied_index,
-            **_of_project(head_of(node, project_of(request))),
+            **_of_project(node, head_of(node, project_of(request))),
             "cluster_hash": node.machine.cluster_hash if node.health.caught_up else None,
             **node.checkpoints.document(),
             "scrub": node.scrubber.document(),
@@ -226,15 +228,32 @@ def status_of(node: Node, quorum: Quorum) -> str:
     return "healthy" if quorum.all_here and node.raft.clock_ok and node.health.reason is None else "degraded"
 
 
-def _of_project(project: Project | None) -> dict[str, Any]:
+def _of_project(node: Node, project: Project | None) -> dict[str, Any]:
+    """Anybody may read these fields. So what the project waits for is left out where other reads need a token."""
     if project is None or not isinstance(project.regions, state.ProjectRegions):
-        return dict.fromkeys(("licensed", "quarantined", "degraded", "recovering", "hlc_last", "state_hash"))
+        names = (
+            "licensed",
+            "quarantined",
+            "degraded",
+            "recovering",
+            "condition",
+            "waiting_for",
+            "hlc_last",
+            "state_hash",
+        )
+        return dict.fromkeys(names)
     control = state.control(project.regions)
+    status = (
+        {"condition": condition_of(project.regions), "waiting_for": None}
+        if node.config.read_tokens
+        else status_fields(node, project.id, project.regions)
+    )
     return {
         "licensed": project.regions.boot.licensed and project.regions.license.phase != "EXPIRED",
         "quarantined": project.quarantined,
         "degraded": control["Degraded"],
         "recovering": control["Recovering"],
+        **status,
         "hlc_last": project.regions.hlc_last.hlc,
         "state_hash": project.state_hash,
     }

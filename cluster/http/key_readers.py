@@ -28,7 +28,7 @@ _OF_NO_PROJECT = frozenset({"/health", "/members", "/projects", "/openapi.json",
 _OF_ONE_PROJECT = frozenset(
     {
         *("/state", "/wal", "/watch", "/changes", "/decisions", "/rejections", "/transitions", "/next-steps"),
-        *("/windows", "/council/votes", "/tasks", "/board", "/board/excerpt"),
+        *("/windows", "/council/votes", "/council/tasks", "/tasks", "/board", "/board/excerpt"),
         *("/view/board", "/view/task", "/view/usage", "/view/graph"),
     }
 )

@@ -21,6 +21,7 @@ from cluster.http.short_waits import SHORT_SECONDS, SHORT_WAITS
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.security.bearer_tokens import token_in
+from swoosh import retry_hints
 from swoosh.errors import Corrupt, Malformed
 from swoosh.outcome import Code, Refused
 from swoosh.proposal import DEFAULT_PROJECT
@@ -146,10 +147,12 @@ async def on_response_prepare(request: web.Request, response: web.StreamResponse
 
 def add_own_headers(request: web.Request, response: web.StreamResponse) -> None:
     """Add the headers of every response: they name this node, the leader, the last applied entry and the project's
-    state hash. Counts the response if it is a refusal."""
+    state hash. A refusal is counted, and its Retry-After follows the pressure of the tide."""
     node, headers = request.app[NODE], response.headers
     if not responses.succeeded(response.status) and (code := response.get(responses.CODE)):
         request.app[METRICS].on_refusal(code)
+        now_ms = node.clock.wall_us() // 1000
+        responses.apply_pressure(response, retry_hints.pressure_percent(node.machine.registry, now_ms))
     if responses.STATE_HASH not in headers:
         headers[responses.STATE_HASH] = _state_hash(request)
     headers["Server"] = "SWOOSH"

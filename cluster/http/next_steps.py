@@ -11,6 +11,7 @@ from typing import Any
 from aiohttp import web
 
 from cluster.http import responses
+from cluster.http.project_status import status_fields
 from cluster.http.request import NODE, project_read, provenance
 from swoosh import wal
 from swoosh.chart import Chart, Transition
@@ -24,7 +25,7 @@ routes = web.RouteTableDef()
 
 @routes.get("/next-steps")
 async def get_next_steps(request: web.Request) -> web.Response:
-    """The phases of one project, its last step, and every step that leaves a current phase, with its guards."""
+    """A project's phases, status and last step, and every step that leaves a current phase, with its guards."""
     node, project = request.app[NODE], await project_read(request)
     chart = node.machine.chart
     steps = next_steps(chart, project, node.machine.registry, node.clock.wall_us())
@@ -34,6 +35,7 @@ async def get_next_steps(request: web.Request) -> web.Response:
             "project": project.id,
             "seq": project.seq,
             "first_seq": node.store.first_seq(project.id),
+            **status_fields(node, project.id, project.regions),
             "boxes": [] if project.id == CLUSTER else boxes(chart, project),
             "last": None if last is None else _last(chart, project, wal.decode(last)),
             "steps": [_step(project, step) for step in steps],

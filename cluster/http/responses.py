@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
 from http import HTTPStatus
+from math import ceil
 from typing import Any, TypeGuard
 
 import msgspec
@@ -95,6 +96,8 @@ _ADAPTED = {
 }
 """Refusals that are 400 on SWOOSH's routes, but something else on WHOOSH's: the obstacle may be gone later."""
 
+_SCALED_BY_PRESSURE = CONDITIONS | {Code.RATE_LIMITED}
+
 _GUARDS_V1 = {
     "LicenseOK": frozenset({"license_active", "license_denied", "license_unavailable", "grace_over_or_denied"}),
     "BackbeatOK": frozenset({"window_open", "new_window"}),
@@ -172,6 +175,8 @@ def _refused(answer: Refused) -> dict[str, Any]:
         body["findings"] = answer.findings
     if answer.part_hash:
         body["part_hash"] = answer.part_hash
+    if answer.opens_in_ms is not msgspec.UNSET:
+        body["opens_in_ms"] = answer.opens_in_ms
     return body if answer.record is None else {**body, "record": answer.record}
 
 
@@ -421,10 +426,18 @@ def headers(answer: Answer) -> dict[str, str]:
         head = {STATE_HASH: answer.head} if answer.head else {}
         if answer.code in CONDITIONS:
             return head | {"Retry-After": str(RETRY_AFTER_S)}
+        if answer.opens_in_ms is not msgspec.UNSET:
+            return head | {"Retry-After": str(max(1, ceil(answer.opens_in_ms / 1000)))}
         if STATUS[answer.code] == HTTPStatus.UNAUTHORIZED:
             return head | {"WWW-Authenticate": "Bearer" if answer.code == Code.UNSIGNED else "HMMM-Ed25519"}
         return head
     return {}
+
+
+def apply_pressure(response: web.StreamResponse, percent: int) -> None:
+    """Make the wait that a busy or unavailable cluster asks for longer by a percentage."""
+    if response.get(CODE) in _SCALED_BY_PRESSURE and (seconds := response.headers.get("Retry-After")):
+        response.headers["Retry-After"] = str(int(seconds) + round(int(seconds) * percent / 100))
 
 
 def succeeded(status: int) -> bool:

@@ -16,6 +16,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import earlier, responses
+from cluster.http.project_status import status_fields
 from cluster.http.request import (
     LINEARIZABLE,
     NODE,
@@ -186,8 +187,8 @@ def _matches(if_none_match: str, state_hash: str) -> bool:
 
 @routes.get("/projects")
 async def get_projects(request: web.Request) -> web.Response:
-    """The projects after the id `after`, each with its current hash and phases; with `search`, only those with this
-    text in their id.
+    """The projects after the id `after`, each with its current hash, phases and status; with `search`, only those
+    with this text in their id.
     """
     node = request.app[NODE]
     limit = max(1, number(request, "limit", PAGE, PAGE_MAX))
@@ -204,7 +205,7 @@ async def get_projects(request: web.Request) -> web.Response:
         await node.clock.sleep(0)
         project = node.machine.project(name)
         if project is not None:
-            rows.append(_row(project))
+            rows.append(_row(project) | status_fields(node, project.id, project.regions))
     total = len(matching) - (search in CLUSTER)
     following = rows[-1]["project"] if len(ids) > limit else None
     return responses.ok({"projects": rows, "next": following, "total": total, **seen})

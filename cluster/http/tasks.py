@@ -1,4 +1,4 @@
-"""`GET /tasks`: the tasks of one project, beginning with those that need attention.
+"""`GET /tasks` and `GET /council/tasks`: the tasks of one project, beginning with those that need attention.
 
 A project has a board, or a plan that its council has locked. Either may have thousands of tasks. The node keeps an
 index of a board's tasks. Those of a plan are counted in slices, and other requests are served in between.
@@ -18,6 +18,7 @@ from cluster.http.request import NODE, number, provenance
 from cluster.runtime.clock import Clock
 from swoosh import state
 from swoosh.client.check_status import check_status
+from swoosh.council_tasks import CouncilTaskList, CouncilTasks
 from swoosh.merkle import MerkleMap
 
 routes = web.RouteTableDef()
@@ -47,6 +48,27 @@ async def get_tasks(request: web.Request) -> web.Response:
         rows = [{"id": name, **msgspec.to_builtins(plan[name])} for name in first[:limit]]
     numbers = {"counts": counts, "removed": removed}
     return responses.ok({"project": project.id, "board": has_board, **numbers, "tasks": rows, **as_of})
+
+
+@routes.get("/council/tasks")
+async def get_council_tasks(request: web.Request) -> web.Response:
+    """The tasks of a council with their results and verdicts: one page of them, or only the one named by `task`."""
+    node, limit, offset = request.app[NODE], number(request, "limit", PAGE, PAGE_MAX), number(request, "offset", 0)
+    project = await project_with_tasks(request)
+    regions, as_of = state.as_project(project.regions), provenance(request)
+    tasks = CouncilTaskList(project.id, regions, node.machine.registry)
+    if "task" in request.query:
+        names = [request.query["task"]]
+    else:
+        keys = []
+        for position, key in enumerate(tasks.sort_keys()):
+            if position % SLICE == SLICE - 1:
+                await node.clock.sleep(0)
+            keys.append(key)
+        names = [name for _, _, name in nsmallest(offset + limit, keys)[offset:]]
+    total = len(regions.execution.tasks) + len(regions.results.entries)
+    page = CouncilTasks(tuple(filter(None, map(tasks.get, names))), total, regions.results.removed)
+    return responses.ok({"project": project.id, **msgspec.structs.asdict(page), **as_of})
 
 
 async def _by_state(plan: MerkleMap[state.Task], clock: Clock) -> dict[str, list[str]]:

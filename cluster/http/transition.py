@@ -31,6 +31,7 @@ from cluster.http.request import (
 )
 from cluster.http.request_admission import claimed_caller
 from cluster.http.responses import Ended
+from cluster.http.windows import with_opening
 from cluster.node.node import Node
 from swoosh import canonical, idempotency, limits, wal
 from swoosh import proposal as proposals
@@ -118,7 +119,7 @@ async def _decide(
         if isinstance(item, Refused | Unavailable):
             answers.append(_completed(request, item))
         else:
-            answers.extend(islice(judged, answer_count(item)))
+            answers.extend(with_opening(node, answer) for answer in islice(judged, answer_count(item)))
     for answer in answers if not dry_run else ():
         count(request.app, answer, received)
         if len(answers) > 1 and isinstance(answer, Refused | Unavailable):  # a single one is counted as a response

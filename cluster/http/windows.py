@@ -10,11 +10,14 @@ from __future__ import annotations
 from typing import Any
 
 from aiohttp import web
+from msgspec.structs import replace
 
 from cluster.http import responses
 from cluster.http.request import NODE, project_read, provenance
-from swoosh import state, windows
+from cluster.node.node import Node
+from swoosh import retry_hints, state, windows
 from swoosh.errors import Malformed
+from swoosh.outcome import Answer, Code, Refused
 from swoosh.settings import WINDOW_CLASSES
 
 routes = web.RouteTableDef()
@@ -36,6 +39,7 @@ def outlook(active: str, board: windows.Board, now_ms: int) -> dict[str, Any]:
     window = windows.current(board, now_ms)
     current = None if window is None else window.id
     return {
+        "pressure_percent": retry_hints.pressure_percent(board, now_ms),
         "source": board.setting("window_source"),
         "window_id": current,
         "active_window_id": active,
@@ -56,3 +60,27 @@ def _opening(name: str, current: str | None, active: str, board: windows.Board, 
         "reason": verdict.reason,
         "opens_in_ms": 0 if verdict.ok else opens_in,
     }
+
+
+def with_opening(node: Node, answer: Answer) -> Answer:
+    """Add to a refusal when the window of its transition opens, if that is closed now or has refused it.
+
+    A refusal for the phase gets it too, since a project often enters a phase only when that window opens.
+    """
+    if not isinstance(answer, Refused) or answer.code not in (Code.GUARD_REJECTED, Code.WRONG_PHASE):
+        return answer
+    transition = node.chart.of(answer.project).transitions.get(answer.transition)
+    board, now_ms = node.machine.registry, node.clock.wall_us() // 1000
+    if transition is None or board.setting("window_source") == "always_open":
+        return answer
+    if answer.failing_guard == "new_window":
+        wait_ms = retry_hints.until_next_window_ms(board, now_ms)
+    elif (
+        transition.window and answer.failing_guard != "authorised" and (project := node.machine.project(answer.project))
+    ):
+        active = state.as_project(project.regions).execution.active_window_id
+        wait_ms = retry_hints.until_open_ms(transition.window, active, board, now_ms)
+    else:
+        return answer
+    has_just_opened = wait_ms == 0 and answer.failing_guard == "window_open"
+    return replace(answer, opens_in_ms=wait_ms) if wait_ms is not None and (wait_ms or has_just_opened) else answer

@@ -63,13 +63,15 @@ class ArchiveCheck:
     def _check(self, project_id: str) -> None:
         gaps: list[range] = []
         removals: dict[int, bool] = {}
-        tasks = _ArchivedTasks(self._folder, self._writers, project_id)
+        tasks = {
+            kind.removal: _ArchivedTasks(self._folder, self._writers, project_id, kind) for kind in archive.TaskKind
+        }
         for record in self._history(project_id, gaps):
             logged = record.logged_inputs or {}
             if record.transition_name == "RECORDS_REMOVED":
                 removals[_as(logged["seq"], int)] = bool(logged.get("archived"))
-            elif record.transition_name == "TASKS_REMOVED" and logged.get("archived"):
-                self.tasks += tasks.check(record, _as(logged["tasks"], list[str]))
+            elif record.transition_name in tasks and logged.get("archived"):
+                self.tasks += tasks[record.transition_name].check(record, _as(logged["tasks"], list[str]))
         folder = f"{self._writers[-1].cluster_id}/{project_id}"
         for gap in gaps:
             for part, is_missing in _parts(gap, removals):
@@ -113,10 +115,11 @@ class ArchiveCheck:
 class _ArchivedTasks:
     """Follows the files with a project's tasks, in step with its records."""
 
-    def __init__(self, folder: Folder, writers: list[Writer], project_id: str) -> None:
+    def __init__(self, folder: Folder, writers: list[Writer], project_id: str, kind: archive.TaskKind) -> None:
         self._folder, self._writers = folder, writers
         self._unread: dict[str, list[tuple[int, PurePosixPath]]] = {
-            writer.cluster_id: archive.task_files(folder, writer.cluster_id, project_id)[::-1] for writer in writers
+            writer.cluster_id: archive.task_files(folder, writer.cluster_id, project_id, kind)[::-1]
+            for writer in writers
         }
         self._tasks: dict[str, dict[str, Any]] = {}
 

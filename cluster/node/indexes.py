@@ -11,15 +11,17 @@ import asyncio
 from abc import ABC, abstractmethod
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
+from enum import IntEnum
 from typing import Any, NamedTuple, TypeVar
 
 from cluster.network.repositories import place
 from cluster.runtime.clock import Clock
 from swoosh import state
 from swoosh.machine import Applied, Machine
+from swoosh.merkle import MerkleMap
 from swoosh.outlook import holds
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
-from swoosh.state import BoardTask, Project, ProjectRegions, Task, as_project
+from swoosh.state import BoardTask, FinishedTask, Project, ProjectRegions, Task, as_project
 
 STATUS = {
     "OPEN": "open",
@@ -31,7 +33,7 @@ STATUS = {
 """What WHOOSH's callers call each state of a task."""
 STEPS_BETWEEN_PAUSES = 32
 
-AnyTask = Task | BoardTask
+AnyTask = Task | BoardTask | FinishedTask
 Key = TypeVar("Key", bound=str | tuple[Any, ...])
 
 
@@ -109,12 +111,27 @@ class ProjectIndex(Index):
         yield
 
 
+class Place(IntEnum):
+    """Where a project keeps a task."""
+
+    PLAN = 0
+    BOARD = 1
+    RESULTS = 2
+
+    def tasks(self, regions: ProjectRegions) -> MerkleMap[Any]:
+        """The tasks in this place."""
+        return (regions.execution.tasks, regions.tasks.entries, regions.results.entries)[self]
+
+
+_CLAIMED_BY = {Place.PLAN: "EXECUTION_TASK_CLAIMED", Place.BOARD: "TASK_CLAIMED"}
+
+
 class TaskKey(NamedTuple):
-    """A task of a project's board, or else of its council's plan. Lists are in the order of these keys."""
+    """Identifies a task. Lists are in the order of these keys."""
 
     project: str
     name: str
-    is_on_board: bool
+    place: Place
 
 
 class TasksByStatus(Index):
@@ -139,29 +156,24 @@ class TasksByStatus(Index):
 
     def _update(self, before: Project, after: Project) -> Iterator[None]:
         old, new = as_project(before.regions), as_project(after.regions)
-        for is_on_board, transition, tasks, changes in (
-            (
-                False,
-                "EXECUTION_TASK_CLAIMED",
-                new.execution.tasks,
-                new.execution.tasks.changes_since(old.execution.tasks),
-            ),
-            (True, "TASK_CLAIMED", new.tasks.entries, new.tasks.entries.changes_since(old.tasks.entries)),
-        ):
-            keys = {TaskKey(after.id, name, is_on_board) for name, _ in changes}
+        self.removed += new.results.removed - old.results.removed
+        for where in Place:
+            tasks = where.tasks(new)
+            keys = {TaskKey(after.id, name, where) for name, _ in tasks.changes_since(where.tasks(old))}
             if not (tasks or keys):
                 continue
             keys.update(*(self._waiting.get(key, ()) for key in keys))
-            takes_claims = self._allows(after, transition)
-            if takes_claims != self._allows(before, transition):
-                keys.update(TaskKey(after.id, name, is_on_board) for name, _ in tasks.where(_is_open))
+            takes_claims = self._takes_claims(after, where)
+            if takes_claims != self._takes_claims(before, where):
+                keys.update(TaskKey(after.id, name, where) for name, _ in tasks.where(_is_open))
             for key in sorted(keys):
                 self._move(key, old, new, takes_claims=takes_claims)
                 yield
         yield
 
-    def _allows(self, project: Project, transition: str) -> bool:
-        return not any(holds(self._machine.chart.project.transitions[transition], project))
+    def _takes_claims(self, project: Project, where: Place) -> bool:
+        transitions = self._machine.chart.project.transitions
+        return where in _CLAIMED_BY and not any(holds(transitions[_CLAIMED_BY[where]], project))
 
     def _move(self, key: TaskKey, old: ProjectRegions, new: ProjectRegions, *, takes_claims: bool) -> None:
         was, task = _task(old, key), _task(new, key)
@@ -169,20 +181,24 @@ class TasksByStatus(Index):
         was, task = (None if _is_removed(each) else each for each in (was, task))
         _include(self.all, key, task is not None)
         if was is not None:
-            _include(self.by_status[STATUS[was.state]], key, False)
+            _include(self.by_status[_status(was)], key, False)
             for other in _dependencies(key, was):
                 self._waiting[other].remove(key)
                 if not self._waiting[other]:
                     del self._waiting[other]
         if task is not None:
             waits = isinstance(task, BoardTask) and task.waits_for(new.tasks.entries)
-            _include(self.by_status[STATUS[task.state]], key, not _is_open(task) or (takes_claims and not waits))
+            _include(self.by_status[_status(task)], key, not _is_open(task) or (takes_claims and not waits))
             for other in _dependencies(key, task):
                 self._waiting.setdefault(other, set()).add(key)
 
 
 def _task(regions: ProjectRegions, key: TaskKey) -> AnyTask | None:
-    return regions.tasks.entries.get(key.name) if key.is_on_board else regions.execution.tasks.get(key.name)
+    return key.place.tasks(regions).get(key.name)
+
+
+def _status(task: AnyTask) -> str:
+    return STATUS[task.task.state if isinstance(task, FinishedTask) else task.state]
 
 
 def _is_removed(task: AnyTask | None) -> bool:
@@ -190,7 +206,7 @@ def _is_removed(task: AnyTask | None) -> bool:
 
 
 def _is_open(task: AnyTask) -> bool:
-    return task.state == "OPEN"
+    return _status(task) == "open"
 
 
 def _dependencies(key: TaskKey, task: AnyTask) -> set[TaskKey]:

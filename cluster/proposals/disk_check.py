@@ -21,7 +21,9 @@ MIB = 1 << 20
 
 NOTICED_SECONDS = 0.05
 """A faster sync is normal and is not reported."""
-MAKING_ROOM = frozenset({"CLUSTER_RETENTION_SET", "RETENTION_SET", "RECORDS_REMOVED", "TASKS_REMOVED"})
+MAKING_ROOM = frozenset(
+    {"CLUSTER_RETENTION_SET", "RETENTION_SET", "RECORDS_REMOVED", "TASKS_REMOVED", "RESULTS_REMOVED"}
+)
 
 _log = structlog.get_logger(__name__)
 

@@ -32,9 +32,9 @@ from swoosh.outcome import Accepted, Answer, Refused
 from swoosh.proposal import CLUSTER, STEWARD_KEY, to_sent
 from swoosh.regions.task_removal import removable
 from swoosh.settings import DAY_MS
-from swoosh.state import Project, ProjectRegions, RetentionPolicy
+from swoosh.state import BoardTask, FinishedTask, Project, ProjectRegions, RetentionPolicy
 
-RECORDS_REMOVED, TASKS_REMOVED = "RECORDS_REMOVED", "TASKS_REMOVED"
+RECORDS_REMOVED = "RECORDS_REMOVED"
 STEP_RECORDS = 128
 """Every node deletes them while it applies the step, which takes a few milliseconds."""
 STEP_TASKS = min(32, limits.REMOVED_TASKS_MAX)
@@ -143,7 +143,8 @@ class Remover:
         try:
             if policy.archive and self._archiver is None:
                 raise _Held("it must be archived first, but this node has no archive; set archive.path on every node")
-            await self._remove_tasks(leadership, project_id, policy, before_ms, before_ms - slack_ms)
+            for kind in archive.TaskKind:
+                await self._remove_tasks(leadership, project_id, kind, policy, before_ms, before_ms - slack_ms)
             while self._are_records_due(project_id, before_ms, before_ms - slack_ms):
                 await self._remove_records(leadership, project_id, policy, before_ms)
         except _Held as held:
@@ -200,11 +201,17 @@ class Remover:
     # --- tasks --------------------------------------------------------------------------------------------------------
 
     async def _remove_tasks(
-        self, leadership: Leadership, project_id: str, policy: RetentionPolicy, before_ms: int, overdue_ms: int
+        self,
+        leadership: Leadership,
+        project_id: str,
+        kind: archive.TaskKind,
+        policy: RetentionPolicy,
+        before_ms: int,
+        overdue_ms: int,
     ) -> None:
         """Each step names the hash of its tasks as they were archived, so it is refused if one has changed since."""
         project = _project(leadership, project_id)
-        finished = _paced(leadership, removable(state.as_project(project.regions).tasks), SLICE_TASKS)
+        finished = _paced(leadership, _finished_tasks(state.as_project(project.regions), kind), SLICE_TASKS)
         expired = [(name, task) async for name, task in finished if task.since_ms <= before_ms]
         if len(expired) < STEP_TASKS and all(task.since_ms > overdue_ms for _, task in expired):
             return
@@ -212,11 +219,11 @@ class Remover:
             tasks = expired[start : start + FILE_TASKS]
             if policy.archive:
                 lines = [archive.task_line(*each) async for each in _paced(leadership, tasks, SLICE_RECORDS)]
-                await self._archive(leadership, archive.tasks_file(project_id, project.seq, lines))
+                await self._archive(leadership, archive.tasks_file(project_id, project.seq, lines, kind))
             for place in range(0, len(tasks), STEP_TASKS):
                 names = [name for name, _ in tasks[place : place + STEP_TASKS]]
                 inputs = {"tasks": names, "archived": policy.archive}
-                await _propose(leadership, project, TASKS_REMOVED, inputs, f"{project.seq}:{start + place}")
+                await _propose(leadership, project, kind.removal, inputs, f"{project.seq}:{start + place}")
                 self.counts["tasks_removed"] += len(names)
 
     async def _archive(self, leadership: Leadership, file: archive.File) -> None:
@@ -231,6 +238,10 @@ def _project(leadership: Leadership, project_id: str) -> Project:
     project = leadership.machine.project(project_id)
     assert project is not None, "no project is ever deleted"
     return project
+
+
+def _finished_tasks(regions: ProjectRegions, kind: archive.TaskKind) -> Iterable[tuple[str, BoardTask | FinishedTask]]:
+    return removable(regions.tasks) if kind is archive.TaskKind.BOARD else regions.results.entries.entries()
 
 
 def _stamp_ms(record: wal.WalRecord) -> int:

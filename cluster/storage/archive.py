@@ -4,6 +4,7 @@
 FOLDER/CLUSTER_ID/PROJECT/
   records-000000000001-000000004096.jsonl.gz    {"record": …, "decision": …}, and "submission" if the step has one
   tasks-000000004711-3fa9c2d41b07.jsonl.gz      {"id": …, "task": …}, as they were after record 4711
+  results-000000004712-8c1d02e6a95f.jsonl.gz    the same for the finished tasks of a council
 ```
 
 The objects have the bytes that were hashed, so the files continue the chains of the nodes. A file gets its name only
@@ -21,6 +22,7 @@ import threading
 import zlib
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
+from enum import Enum
 from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple, TypeVar
 
@@ -31,11 +33,22 @@ from cluster.storage.oldest_records import StoredStep
 from swoosh import canonical, wal
 from swoosh.errors import UNREADABLE, Corrupt
 from swoosh.hashing import digest_bytes
-from swoosh.state import BoardTask
+from swoosh.state import BoardTask, FinishedTask
 
 _RECORDS = re.compile(r"records-(\d{12,})-(\d{12,})\.jsonl\.gz")
-_TASKS = re.compile(r"tasks-(\d{12,})-[0-9a-f]{12}\.jsonl\.gz")
 T = TypeVar("T")
+
+
+class TaskKind(Enum):
+    """The two kinds of tasks that leave the nodes. The value begins the names of their files."""
+
+    BOARD = "tasks"
+    COUNCIL = "results"
+
+    @property
+    def removal(self) -> str:
+        """The transition that removes such tasks."""
+        return "TASKS_REMOVED" if self is TaskKind.BOARD else "RESULTS_REMOVED"
 
 
 class File(NamedTuple):
@@ -54,15 +67,15 @@ def records_file(project: str, first: int, steps: Sequence[StoredStep]) -> File:
     return File(PurePosixPath(project, f"records-{first:012}-{first + len(steps) - 1:012}.jsonl.gz"), lines)
 
 
-def task_line(name: str, task: BoardTask) -> bytes:
+def task_line(name: str, task: BoardTask | FinishedTask) -> bytes:
     """The line of one task."""
     return canonical.encode({"id": name, "task": task}) + b"\n"
 
 
-def tasks_file(project: str, seq: int, lines: Sequence[bytes]) -> File:
+def tasks_file(project: str, seq: int, lines: Sequence[bytes], kind: TaskKind = TaskKind.BOARD) -> File:
     """The file with tasks as they were after the record ``seq``."""
     content = digest_bytes(b"".join(lines)).hex()[:12]
-    return File(PurePosixPath(project, f"tasks-{seq:012}-{content}.jsonl.gz"), lines)
+    return File(PurePosixPath(project, f"{kind.value}-{seq:012}-{content}.jsonl.gz"), lines)
 
 
 # --- folders ----------------------------------------------------------------------------------------------------------
@@ -223,9 +236,12 @@ def _steps_in(folder: Folder, path: PurePosixPath, named: range) -> list[tuple[i
     return [(record.index, ArchivedStep(record.seq, step, path)) for record, step in zip(records, steps, strict=True)]
 
 
-def task_files(folder: Folder, cluster_id: str, project: str) -> list[tuple[int, PurePosixPath]]:
+def task_files(
+    folder: Folder, cluster_id: str, project: str, kind: TaskKind = TaskKind.BOARD
+) -> list[tuple[int, PurePosixPath]]:
     """The files with a project's tasks, oldest first, each with the sequence number at which they were read."""
-    found = filter(None, map(_TASKS.fullmatch, folder.names(cluster_id, project)))
+    pattern = re.compile(rf"{kind.value}-(\d{{12,}})-[0-9a-f]{{12}}\.jsonl\.gz")
+    found = filter(None, map(pattern.fullmatch, folder.names(cluster_id, project)))
     return sorted((int(each[1]), PurePosixPath(cluster_id, project, each[0])) for each in found)
 
 

@@ -5,7 +5,7 @@
     begin      all three regions are ready for the same content       EXECUTION_BEGUN
     PLAN       the open items of the Design Brief become the plan     EXECUTION_PLAN_LOCKED
     WORK       agents work, until all is done or time runs out        EXECUTION_REVIEW_OPENED
-    REVIEW     members judge; rejected tasks are opened again         EXECUTION_REVIEW_REJECTED, or _APPROVED
+    REVIEW     tasks are judged; rejected ones are opened again       EXECUTION_REVIEW_REJECTED, or _APPROVED
     REVERB     submit a document with every task and its evidence     EXECUTION_SUBMITTED
     after it   when the next window begins                            EXECUTION_NEXT_WINDOW
 
@@ -30,6 +30,8 @@ from swoosh.client import Client, State
 from swoosh.client.tasks import HOLDS
 from swoosh.client.transport import Clock
 from swoosh.hashing import PREFIX
+from swoosh.proposal import CLUSTER
+from swoosh.settings import REVIEW_OPTIONAL
 
 BRIEF_BYTES_MAX = 1 << 20
 
@@ -129,24 +131,27 @@ class Run:
             return Wait("an operator to drop the plan, whose basis has changed (EXECUTION_PLAN_CHANGED)")
         undone = [task for task in tasks.values() if task["State"] != "DONE"]
         was_reviewed = any(task["Rejections"] for task in undone)  # again, members could only reject it
-        if undone and (was_reviewed or not self._may_be_over(plan)):
+        if undone and (was_reviewed or not self._may_be_over(plan) or await self._is_review_optional()):
             return Wait(f"{len(undone)} of {len(tasks)} tasks to be done")
         return await self._in_window("review", regions, Step("EXECUTION_REVIEW_OPENED"))
 
     async def _review(self, regions: dict[str, Any]) -> Step | Wait:
-        tallies = {name: _tally(task) for name, task in regions["Execution"]["Tasks"].items()}
-        if any(rejects > approves for approves, rejects in tallies.values()):
+        tasks = regions["Execution"]["Tasks"]
+        tallies = {name: _tally(task) for name, task in tasks.items()}
+        unjudged = [tasks[name] for name, (approves, rejects) in tallies.items() if not approves and not rejects]
+        is_optional = bool(unjudged) and await self._is_review_optional()
+        is_unfinished = is_optional and any(task["State"] != "DONE" for task in unjudged)
+        if is_unfinished or any(rejects > approves for approves, rejects in tallies.values()):
             return await self._in_window("review", regions, Step("EXECUTION_REVIEW_REJECTED"))
-        unjudged = sum(not approves for approves, _ in tallies.values())
-        if unjudged:
-            return Wait(f"{unjudged} of {len(tallies)} tasks to be judged")
+        if unjudged and not is_optional:
+            return Wait(f"{len(unjudged)} of {len(tallies)} tasks to be judged, by members or with `swoosh review`")
         if not self._orders.approve:
             return Wait("a person to approve the work (EXECUTION_APPROVED)")
         ties = (
             f"{name}: {approves} approves, {rejects} rejects; another member must judge it, one of them must change "
-            "its verdict, or an operator drops the plan"
+            "its verdict, or an operator decides with `swoosh review`"
             for name, (approves, rejects) in tallies.items()
-            if approves == rejects
+            if approves and approves == rejects
         )
         return await self._in_window("reverb", regions, Step("EXECUTION_APPROVED", advice=next(ties, "")))
 
@@ -164,6 +169,11 @@ class Run:
 
     async def _in_window(self, name: str, regions: dict[str, Any], due: Step) -> Step | Wait:
         return await in_window(self._client, self._project, name, due, chosen=_named(regions))
+
+    async def _is_review_optional(self) -> bool:
+        cluster = await self._client.state(CLUSTER, projection=["Settings"])
+        settings = {} if cluster is None else cluster.projection["Settings"]["Values"]
+        return bool(settings.get("council_review") == REVIEW_OPTIONAL)
 
     def _plan_for(self, content: str) -> Plan:
         orders = self._orders
@@ -233,8 +243,9 @@ def _unready(regions: dict[str, Any]) -> list[str]:
 
 
 def _tally(task: dict[str, Any]) -> tuple[int, int]:
-    """The number of approvals and rejections. The guard decides which of them count."""
-    words = [word["Verdict"] for word in task["Verdicts"].values()]
+    """Count the approvals and rejections, or only an operator's verdict. The guard decides which of them are valid."""
+    verdicts = task["Verdicts"].values()
+    words = [each["Verdict"] for each in [each for each in verdicts if each.get("ByOperator")] or verdicts]
     return words.count("approve"), words.count("reject")
 
 

@@ -92,6 +92,8 @@ class Refused(msgspec.Struct, frozen=True):
     """What policy found in the request: rule, severity, location and hash of each value."""
     part_hash: str = ""
     """With STALE_STATE: the hash of the part that the transition concerns. It may be ``decided_on`` of the next one."""
+    opens_in_ms: int | None = None
+    """If the transition's window is closed: when it opens. That is exact for tides, and an estimate for beats."""
 
     def __str__(self) -> str:
         by = f" by {self.failing_guard}" if self.failing_guard else ""

@@ -240,7 +240,7 @@ WAYS = ("page", "command", "review", "issue")
 
 
 def test_every_action_of_the_page_has_a_case():
-    assert {case.page[0] for case in CASES} == set(ACTIONS)
+    assert {case.page[0] for case in CASES} == set(ACTIONS) - {"judge-council"}  # see test_council_tasks.py
 
 
 @pytest.mark.parametrize(

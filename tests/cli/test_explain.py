@@ -44,12 +44,12 @@ async def test_a_refusal_shows_the_state_hash(operator: Operator) -> None:
 
 
 async def test_without_a_name_all_possible_transitions_are_tried(operator: Operator) -> None:
-    done = await operator.explain()
-    assert done.exit_code == 0, done.output
-    verdicts = {line.split()[0]: line for line in done.stdout.splitlines()}
-    assert "needs inputs" in verdicts["CONTROL_PAUSED"]
+    verdicts = await operator.as_json()
+    assert verdicts["CONTROL_PAUSED"]["code"] == "INPUTS_INVALID"
     assert "CONTROL_RESUMED" not in verdicts
-    assert "needs inputs" in verdicts["TASKS_ADDED"], "the board was never used"
+    assert verdicts["TASKS_ADDED"]["code"] == "INPUTS_INVALID", "the board was never used"
+    done = await operator.explain()
+    assert done.stdout.startswith("default waits for:") and "CONTROL_PAUSED" not in done.stdout
 
 
 @pytest.mark.parametrize("command", ["propose", "explain"])

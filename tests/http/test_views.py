@@ -134,7 +134,12 @@ async def test_views_need_a_token_and_a_leader_where_other_reads_do(serve):
 
 
 async def test_the_session_names_the_only_project_with_a_board(desk, ask, serve, project):
-    assert (await ask.get("/view/session")).body == {"can_act": False, "project": "atlas", "user": None}
+    assert (await ask.get("/view/session")).body == {
+        "can_act": False,
+        "project": "atlas",
+        "user": None,
+        "can_judge": False,
+    }
     restarted = await serve(desk)
     desk.caught_up = False
     assert (await restarted.get("/view/session")).body["project"] is None

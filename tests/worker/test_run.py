@@ -147,7 +147,28 @@ async def test_a_plan_with_a_changed_hash_is_left_to_an_operator(brief: Path, tm
 
 
 async def test_the_worker_waits_for_verdicts(brief: Path, tmp_path: Path) -> None:
-    assert await due(world_in("REVIEW"), brief, tmp_path) == Wait("3 of 3 tasks to be judged")
+    assert await due(world_in("REVIEW"), brief, tmp_path) == Wait(
+        "3 of 3 tasks to be judged, by members or with `swoosh review`"
+    )
+
+
+async def test_work_passes_without_verdicts_if_reviews_are_optional(brief: Path, tmp_path: Path) -> None:
+    world = world_in("REVIEW")
+    world.solo.propose("SETTING_SET", {"name": "council_review", "value": "optional"})
+    found = await due(world, brief, tmp_path)
+    assert isinstance(found, Step) and found.transition == "EXECUTION_APPROVED"
+    assert isinstance(world.solo.propose(found.transition, window=found.window_id), Accepted)
+
+
+async def test_an_operators_rejection_outweighs_the_members_approvals(brief: Path, tmp_path: Path) -> None:
+    world = world_in("REVIEW")
+    while steer.next_move(world.solo).transition == "EXECUTION_APPROVAL_RECORDED":
+        steer.step(world.solo)
+    world.solo.propose(
+        "EXECUTION_APPROVAL_RECORDED", {"verdict": "reject", "tasks": ["t1"], "reason": "no"}, signer="op"
+    )
+    found = await due(world, brief, tmp_path)
+    assert isinstance(found, Step) and found.transition == "EXECUTION_REVIEW_REJECTED"
 
 
 async def test_rejected_work_is_sent_back(brief: Path, tmp_path: Path) -> None:

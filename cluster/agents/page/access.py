@@ -11,15 +11,14 @@ from __future__ import annotations
 import asyncio
 import hmac
 import re
+from collections.abc import Callable
 from http import HTTPStatus
 from weakref import WeakSet
 
 from aiohttp import web
 from aiohttp.typedefs import Handler, Middleware
 
-from cluster.agents.home import Home
 from cluster.agents.page import files
-from cluster.agents.page.address import token_of
 from cluster.agents.page.responses import PageError
 from cluster.runtime import system
 
@@ -27,8 +26,8 @@ _THIS_MACHINE = re.compile(r"(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?", re.IG
 """With any port, since SSH may forward the page to another one."""
 
 
-def guard(home: Home) -> Middleware:
-    """The middleware that refuses all requests but the user's."""
+def guard(token: Callable[[], str]) -> Middleware:
+    """Return the middleware that refuses all requests but the user's. ``token`` returns the token that is valid now."""
     admitted: WeakSet[asyncio.Task[None]] = WeakSet()  # aiohttp has one task for each connection
 
     @web.middleware
@@ -38,7 +37,7 @@ def guard(home: Home) -> Middleware:
             admitted.add(request.task)
         _check_names(request)
         if request.match_info.handler is not files.get_file:
-            _check_token(request, token_of(home))
+            _check_token(request, token())
         return await handler(request)
 
     return check
@@ -47,7 +46,7 @@ def guard(home: Home) -> Middleware:
 def _check_user(request: web.Request) -> None:
     ends = request.get_extra_info("sockname"), request.get_extra_info("peername")
     if None in ends or system.is_other_user(*ends):
-        raise PageError(HTTPStatus.FORBIDDEN, "Only the user who started `swoosh up` can use this page.")
+        raise PageError(HTTPStatus.FORBIDDEN, "Only the user who started this page's server can use it.")
 
 
 def _check_names(request: web.Request) -> None:

@@ -12,16 +12,18 @@ from typing import Annotated, Any
 import msgspec
 from aiohttp import web
 
-from cluster.agents.actions import goals, messages, project, tasks, verdicts
+from cluster.agents.actions import council, goals, messages, project, tasks, verdicts
 from cluster.agents.actions.base import SECRET_REMOVED, Action, ActionError, BadInput, NotAccepted, Sender
-from cluster.agents.page.context import PAGE
 from cluster.agents.page.responses import PageError, as_sentence, json_response
-from swoosh.client import Unknown
+from swoosh.client import Board, Unknown
 from swoosh.errors import UNREADABLE
 from swoosh.outcome import Code
 
 routes = web.RouteTableDef()
 
+BOARD = web.AppKey("board", Board)
+"""The board on which actions are performed. Its client signs with the user's key."""
+JUDGE_COUNCIL = "judge-council"
 ACTIONS: dict[str, type[Action]] = {
     "add": tasks.Add,
     "add-goal": goals.AddGoal,
@@ -30,6 +32,7 @@ ACTIONS: dict[str, type[Action]] = {
     "approve": verdicts.Approve,
     "accept-plan": goals.AcceptPlan,
     "reject": verdicts.Reject,
+    JUDGE_COUNCIL: council.JudgeCouncil,
     "answer": messages.Answer,
     "answer-request": messages.AnswerRequest,
     "message": messages.Message,
@@ -57,7 +60,7 @@ async def post_action(request: web.Request) -> web.Response:
         raise PageError(HTTPStatus.NOT_FOUND, f"There is no such action. There are: {', '.join(ACTIONS)}.")
     try:
         body = msgspec.json.decode(await request.read(), type=dict[str, Any])
-        sender = Sender(request.app[PAGE].board, msgspec.convert(body, _Request).idem_key)
+        sender = Sender(request.app[BOARD], msgspec.convert(body, _Request).idem_key)
         del body["idem_key"]
         action = msgspec.convert(body, ACTIONS[name])
     except UNREADABLE as error:
@@ -67,6 +70,9 @@ async def post_action(request: web.Request) -> web.Response:
     except NotAccepted as error:
         status, sentence, code = _explained(error)
         raise PageError(status, f"{sentence} {error.progress}".strip(), code) from None
+    except council.WindowClosed as error:
+        closed = {"error": as_sentence(str(error)), "code": "WINDOW_CLOSED", "wait_ms": error.wait_ms}
+        return json_response(closed, HTTPStatus.CONFLICT)
     except ActionError as error:
         status = HTTPStatus.BAD_REQUEST if isinstance(error, BadInput) else HTTPStatus.CONFLICT
         raise PageError(status, as_sentence(str(error))) from None

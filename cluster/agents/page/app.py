@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import traceback
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from http import HTTPStatus
 
 from aiohttp import web
@@ -23,6 +23,7 @@ from cluster.agents.page import (
     transcripts,
     views,
 )
+from cluster.agents.page.address import token_of
 from cluster.agents.page.context import PAGE, Page
 from cluster.agents.page.responses import PageError
 from swoosh.client import ClientError, Unavailable
@@ -45,21 +46,30 @@ _HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff", "R
 
 def application(page: Page) -> web.Application:
     """The page server, not yet listening."""
-    app = web.Application(middlewares=[_answer_errors, access.guard(page.home)])
-    app[PAGE] = page
+    membership = page.home.membership
+    app = guarded_application(
+        lambda: token_of(page.home), lambda: node_reads.Nodes(membership().endpoints, membership().token())
+    )
+    app[PAGE], app[actions.BOARD] = page, page.board
     app[diffs.LISTINGS] = {}
     app[result.CACHE] = result.OutstandingCache()
-    app.cleanup_ctx.append(_connect_to_nodes)
-    app.on_response_prepare.append(_add_headers)
     for routes in ROUTES:
         app.add_routes(routes)
     return app
 
 
-async def _connect_to_nodes(app: web.Application) -> AsyncIterator[None]:
-    nodes = app[node_reads.NODES] = node_reads.Nodes(app[PAGE].home.membership())
-    yield
-    await nodes.close()
+def guarded_application(token: Callable[[], str], connect: Callable[[], node_reads.Nodes]) -> web.Application:
+    """Return an application without routes that lets only the user in, and turns errors into responses."""
+
+    async def connected(app: web.Application) -> AsyncIterator[None]:
+        nodes = app[node_reads.NODES] = connect()
+        yield
+        await nodes.close()
+
+    app = web.Application(middlewares=[_answer_errors, access.guard(token)])
+    app.cleanup_ctx.append(connected)
+    app.on_response_prepare.append(_add_headers)
+    return app
 
 
 async def _add_headers(request: web.Request, response: web.StreamResponse) -> None:
@@ -87,6 +97,9 @@ def _explained(error: Exception, request: web.Request) -> PageError:
             return PageError(HTTPStatus.BAD_GATEWAY, f"The cluster refused to answer ({error}).")
         case RepositoryError() | OSError():
             return PageError(HTTPStatus.INTERNAL_SERVER_ERROR, str(error))
+        case _ if PAGE not in request.app:
+            traceback.print_exception(error)
+            return PageError(HTTPStatus.INTERNAL_SERVER_ERROR, f"Unexpected {error!r}. Please report it.")
         case _:
             request.app[PAGE].log("".join(traceback.format_exception(error)))
             sentence = f"Unexpected {error!r}. Please report it, with the traceback in .git/swoosh/up.log."

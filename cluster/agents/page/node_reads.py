@@ -6,13 +6,12 @@ Only the listed routes are passed on, and only with GET. The node gets the clust
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from http import HTTPStatus
 
 from aiohttp import ClientResponse, web
 
-from cluster.agents.home import Membership
 from cluster.agents.page.context import PAGE, Page
 from cluster.agents.page.responses import PageError
 from cluster.runtime.together import until_one_ends
@@ -20,7 +19,7 @@ from swoosh.client.transport import Lost, NotSent, Upstream, told_apart
 
 routes = web.RouteTableDef()
 
-READS = ("members", "next-steps", "projects", "rejections", "state", "tasks", "wal", "windows")
+READS = ("council/tasks", "members", "next-steps", "projects", "rejections", "state", "tasks", "wal", "windows")
 SILENCE_SECONDS = 35.0
 """How long a node may send nothing. Its streams have a heartbeat, and a read of a past state can be slow."""
 AGENTS_EVENT = b"event: agents\ndata: {}\n\n"
@@ -31,10 +30,10 @@ _NODE_IS_AWAY = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPSta
 
 
 class Nodes:
-    """The nodes of the repository's cluster. The one that answered last is asked first, and a silent one last."""
+    """The nodes of the cluster. The one that answered last is asked first, and a silent one last."""
 
-    def __init__(self, membership: Membership) -> None:
-        self._endpoints, self._token, self._upstream = list(membership.endpoints), membership.token(), Upstream()
+    def __init__(self, endpoints: Sequence[str], token: str | None) -> None:
+        self._endpoints, self._token, self._upstream = list(endpoints), token, Upstream()
 
     @asynccontextmanager
     async def answer(self, request: web.Request) -> AsyncIterator[ClientResponse]:
@@ -94,7 +93,8 @@ async def watch(request: web.Request) -> web.StreamResponse:
             if answer.status != HTTPStatus.OK:
                 return await _copy_of(answer)
             await response.prepare(request)
-            await until_one_ends(_pass_events(answer, response), _tell_of_agents(request.app[PAGE], response))
+            agents = [_tell_of_agents(request.app[PAGE], response)] if PAGE in request.app else []
+            await until_one_ends(_pass_events(answer, response), *agents)
     except Lost:
         if not response.prepared:  # otherwise the stream just ends, and the page connects again
             raise
@@ -104,7 +104,8 @@ async def watch(request: web.Request) -> web.StreamResponse:
 async def _copy_of(answer: ClientResponse) -> web.Response:
     if answer.status == HTTPStatus.UNAUTHORIZED:  # the page would take that for a fault of its own token
         raise PageError(
-            HTTPStatus.BAD_GATEWAY, "The cluster refuses the read token. Start `swoosh up` with a valid --token-file."
+            HTTPStatus.BAD_GATEWAY,
+            "The cluster refuses the read token. Start the page again with a valid --token-file.",
         )
     return web.Response(body=await answer.read(), status=answer.status, content_type="application/json")
 

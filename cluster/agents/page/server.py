@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Callable
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 
 from aiohttp import web
 
@@ -39,18 +39,8 @@ async def serving(
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(membership.client(home.key(), Policy(budget=CLUSTER_SECONDS)))
         page = Page(home, Board(client, membership.project), clock, log)
-        runner = web.AppRunner(
-            application(page),
-            access_log=None,
-            logger=_SILENT,
-            handler_cancellation=True,
-            shutdown_timeout=CLOSING_SECONDS,
-        )
-        await runner.setup()
-        stack.push_async_callback(runner.cleanup)
-        assert runner.server is not None
-        listener, port = await _listen(runner.server, home, wanted_port, earlier)
-        stack.callback(listener.close)
+        ports = [wanted_port] if wanted_port else list(filter(None, [earlier, *usual_ports(home)]))
+        port = await stack.enter_async_context(listening(application(page), ports))
         if earlier not in (None, port) and wanted_port is None:
             token_file(home).unlink(missing_ok=True)  # an open tab may have sent it to that program
             say(f"Another program uses port {earlier}, so the page has moved to port {port}, with a new token.")
@@ -59,12 +49,30 @@ async def serving(
         yield page, port
 
 
-async def _listen(
-    server: web.Server, home: Home, wanted: int | None, earlier: int | None
-) -> tuple[asyncio.Server, int]:
-    for port in [wanted] if wanted else filter(None, [earlier, *usual_ports(home)]):
+@asynccontextmanager
+async def listening(app: web.Application, ports: Sequence[int]) -> AsyncIterator[int]:
+    """Serve an application on the first free one of ``ports``, which the block gets.
+
+    Raises:
+        OSError: none of them is free.
+    """
+    runner = web.AppRunner(
+        app, access_log=None, logger=_SILENT, handler_cancellation=True, shutdown_timeout=CLOSING_SECONDS
+    )
+    await runner.setup()
+    try:
+        assert runner.server is not None
+        listener, port = await _listen(runner.server, ports)
+        with closing(listener):
+            yield port
+    finally:
+        await runner.cleanup()
+
+
+async def _listen(server: web.Server, ports: Sequence[int]) -> tuple[asyncio.Server, int]:
+    for port in ports:
         with suppress(OSError):
             if not is_taken((HOST, port)):
                 return await open_port(server, HOST, port), port
-    which = f"port {wanted}" if wanted else "any of its usual ports"
+    which = f"port {ports[0]}" if len(ports) == 1 else "any of its usual ports"
     raise OSError(f"the page cannot listen on {which}; choose a free one with --page-port")

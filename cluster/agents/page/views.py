@@ -22,7 +22,7 @@ async def get_session(request: web.Request) -> web.Response:
     """Tells the page that it can act, for which project, and in whose name."""
     page = request.app[PAGE]
     user = (await page.names()).get(page.board.client.principal)
-    return json_response(Session(can_act=True, project=page.board.project, user=user))
+    return json_response(Session(can_act=True, project=page.board.project, user=user, can_judge=True))
 
 
 @routes.get(f"/view/{{name:{'|'.join(VIEWS)}}}")

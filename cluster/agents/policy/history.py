@@ -127,7 +127,7 @@ def _action(record: Record) -> str:
             return "changed the retention period"
         case "RECORDS_REMOVED":
             return f"{'archived' if logged.get('archived') else 'deleted'} the records up to {logged['seq']}"
-        case "TASKS_REMOVED":
+        case "TASKS_REMOVED" | "RESULTS_REMOVED":
             return f"{'archived' if logged.get('archived') else 'deleted'} {listed(tasks, _TASKS_NAMED)}"
         case "PROJECT_ERASED":
             return "erased the project"

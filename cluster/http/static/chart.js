@@ -13,10 +13,15 @@ const ARC_MAX = 30;
 export function layout(region, last, steps, width) {
   const now = region.phases.indexOf(region.phase);
   const place = (phase) => ((region.phases.indexOf(phase) + 0.5) * width) / region.phases.length;
+  const kindOf = (name, number) => {
+    if (number === now) return region.holds.includes(name) ? "now hold" : "now";
+    if (number > now) return "ahead";
+    return region.skipped?.includes(name) ? "skipped" : "past";
+  };
   const stations = region.phases.map((name, number) => ({
     name,
     x: place(name),
-    kind: number === now ? (region.holds.includes(name) ? "now hold" : "now") : number < now ? "past" : "ahead",
+    kind: kindOf(name, number),
   }));
   const here = steps.filter((step) => step.region === region.name);
   const targets = new Set(here.flatMap((step) => step.targets).filter((phase) => phase !== region.phase));
@@ -25,6 +30,17 @@ export function layout(region, last, steps, width) {
     moves.push({ kind: "last", path: arc(place(last.source), place(last.target)) });
   }
   return { stations, moves, isLast: last?.region === region.name };
+}
+
+/** The phases of a region that a project has not been in, although they may be drawn before its present one. */
+export function skippedPhases(name, { Boot, Environment, Execution }) {
+  const hasAssets = Object.keys(Environment.Assets).length > 0;
+  const skipped = {
+    lifecycle: [Boot.Phase !== "LICENSED" && "PROJECT_LIFECYCLE", Execution.Phase === "IDLE" && "EXECUTION"],
+    environment: [...(hasAssets ? [] : ["ALLOCATE", "PROVISION", "HEALTHCHECK"]), !Environment.Basis && "READY"],
+    license: ["GRACE"], // a denied license gets none, and the state does not say whether there was one
+  };
+  return skipped[name] ?? [];
 }
 
 function arc(from, to) {
@@ -36,7 +52,9 @@ function arc(from, to) {
 export function draw(region, last, steps, width) {
   const { stations, moves, isLast } = layout(region, last, steps, width);
   const where = region.phase ? `in ${words(region.phase)}` : "at rest";
-  const label = `${region.title}: ${where}, of ${region.phases.map(words).join(", ")}`;
+  const skipped = stations.filter(({ kind }) => kind === "skipped").map(({ name }) => words(name));
+  const without = skipped.length > 0 ? `; skipped: ${skipped.join(", ")}` : "";
+  const label = `${region.title}: ${where}, of ${region.phases.map(words).join(", ")}${without}`;
   const size = { viewBox: `0 0 ${width} ${HEIGHT}`, width, height: HEIGHT };
   return svg(
     "svg",

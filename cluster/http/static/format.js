@@ -89,10 +89,9 @@ export function brief(reason) {
   return reason.replaceAll(/(?:sha256-)?\b([0-9a-f]{8})[0-9a-f]{8,}\b/g, "$1…");
 }
 
-/** A phase as it is read aloud: PLAN_ROLES is "plan roles", and REVERB, in which results are handed in, "hand in". */
+/** The name of a phase as words: PLAN_ROLES is "plan roles". */
 export function words(phase) {
-  const spoken = phase.toLowerCase().replaceAll("_", " ");
-  return spoken === "reverb" ? "hand in" : spoken;
+  return phase.toLowerCase().replaceAll("_", " ");
 }
 
 /** A sentence of the server, in which what stands between backticks is a <code>. */

@@ -5,6 +5,7 @@ import { element, find, render, say } from "./dom.js";
 import { time, words } from "./format.js";
 import { acceptedItem, fill, refusedItem } from "./lists.js";
 import { local, read } from "./node.js";
+import { isImpaired, statusLine } from "./project-status.js";
 
 const ROWS = 50;
 const ROWS_MAX = 200;
@@ -124,12 +125,14 @@ async function readOn() {
 
 function projectItem(row) {
   const { text, isHeld } = standing(row.phases);
+  const cycle = row.phases.Lifecycle === "EXECUTION" && !isHeld && text;
+  const line = row.condition ? [cycle, statusLine(row)].filter(Boolean).join(". ") : text; // 0.8.0 sends no condition
   const last = row.seq ? [time(Date.parse(row.hlc_last.split("#")[0]))] : [];
   return element(
     "li",
     {},
     projectLink(row.project),
-    element("span", { class: isHeld ? "bad" : null }, text),
+    element("span", { class: isHeld || isImpaired(row) ? "bad" : null }, line || "Waits for nothing"),
     ...last,
   );
 }

@@ -2,7 +2,8 @@
 // Its elements are in index.html.
 
 import { live } from "./api.js";
-import { draw } from "./chart.js";
+import { draw, skippedPhases } from "./chart.js";
+import { showCouncilTasks } from "./council-tasks.js";
 import { breakable, element, find, render, say } from "./dom.js";
 import { brief, time, words } from "./format.js";
 import { acceptedItem, fill, refusedItem, row } from "./lists.js";
@@ -10,6 +11,7 @@ import { forgetNames, learnNames, nameOf } from "./names.js";
 import { local, read } from "./node.js";
 import { standing } from "./overview.js";
 import { isPast, listenToSlider, reachTo, returnToNow } from "./past.js";
+import { awaitedItem, isImpaired } from "./project-status.js";
 
 const GAP_MS = 5_000; // a busy node shall not notice its readers
 const POLL_MS = 5_000; // guards also depend on time and on facts, which are no events
@@ -22,6 +24,7 @@ const REFUSED_SHOWN = 5;
 const LOST_RACE = "task_ready"; // another agent was faster: nothing is wrong
 const WIDE = 500; // pixels
 const UNKNOWN = [400, 404];
+const NO_COUNCIL_TASKS = { tasks: [], total: 0, removed: 0 };
 
 let shownProject = null;
 let present = null; // the newest answer of `readProject`
@@ -45,27 +48,33 @@ async function readProject(project) {
   const here = { project, ...local() };
   const next = { first_seq: 1, ...(await read("next-steps", here)) }; // nodes of earlier releases remove nothing
   if (next.seq !== present?.next.seq) forgetNames(); // a new key may have signed
-  const [{ projection }, tasks, windows, history, refusals] = await Promise.all([
-    read("state", { ...here, projection: "Meta,Lifecycle,Council,Pause,Recovery,Policy" }),
+  const [{ projection }, councilTasks, tasks, windows, history, refusals] = await Promise.all([
+    read("state", { ...here, projection: "Meta,Lifecycle,Boot,Council,Environment,Pause,Recovery,Policy" }),
+    next.condition ? read("council/tasks", { ...here, limit: TASKS_SHOWN }) : NO_COUNCIL_TASKS, // 0.8.0 has neither
     read("tasks", { ...here, limit: TASKS_SHOWN, each: EACH_SHOWN }),
     read("windows", here),
     read("wal", { ...here, from: Math.max(next.first_seq, next.seq - HISTORY + 1) }),
     read("rejections", { project, limit: REFUSED_READ, everywhere: true }),
     learnNames(),
   ]);
-  return { next, projection, tasks, windows, history, refusals };
+  const execution = next.boxes.flatMap((box) => box.regions).find((region) => region.name === "execution");
+  projection.Execution = { Phase: execution?.phase ?? "IDLE" }; // the whole region may have thousands of tasks
+  return { next, projection, councilTasks, tasks, windows, history, refusals };
 }
 
 function showPresent(answer) {
-  const { next, projection, tasks, windows, history, refusals } = (present = answer);
+  const { next, projection, councilTasks, tasks, windows, history, refusals } = (present = answer);
   find("#statechart").classList.remove("missing");
   reachTo(next.first_seq, next.seq);
   say("#removed-steps", next.first_seq > 1 ? `Steps before number ${next.first_seq} were removed.` : "");
   if (isPast()) return;
   showHead(next, projection);
-  showChart(next);
+  showChart(next, projection);
+  fill("#waits", (next.waiting_for ?? []).map(awaitedItem));
   showSteps(next);
+  showCouncilTasks(shownProject, councilTasks);
   showTasks(tasks);
+  find("#tasks").hidden = !tasks.board && councilTasks.total > 0;
   showCouncil(projection.Council);
   showWindows(windows);
   fill("#history", history.records.toReversed().map(acceptedItem));
@@ -99,7 +108,8 @@ function showPast({ state: { projection }, steps }) {
   const step = { transition: last.transition_name, region: last.region, signer: last.on_behalf_of || last.signer };
   const then = { boxes, last: { ...step, timestamp: last.timestamp }, steps: [] };
   showHead(then, projection);
-  showChart(then);
+  showChart(then, projection);
+  find("#tasks").hidden = false;
   fill("#history", steps.reverse().map(acceptedItem));
   showTasks(tasksIn(projection));
   showCouncil(projection.Council);
@@ -115,14 +125,15 @@ export function tasksIn({ Tasks, Execution }) {
   return { counts, tasks: groups.flatMap(([, group]) => first(group)) };
 }
 
-function showHead({ boxes, last }, { Meta, Lifecycle, Pause, Policy, Recovery }) {
+function showHead({ boxes, last, condition }, { Meta, Lifecycle, Pause, Policy, Recovery }) {
   const phases = { Lifecycle: Lifecycle.Phase };
   for (const region of boxes.flatMap((box) => box.regions)) phases[region.title] = region.phase;
   const { text, isHeld, regions } = standing(phases);
   const all = { Policy: Policy.Rationale, Pause: Pause.Reason, Recovery: Recovery.Reason, Lifecycle: Lifecycle.Reason };
   const reasons = regions.map((region) => all[region]).filter(Boolean);
-  say("#standing", [text, reasons.join("; ")].filter(Boolean).join(": "));
-  find("#standing").className = isHeld ? "bad" : "";
+  const degraded = condition === "degraded" ? "Degraded. " : "";
+  say("#standing", degraded + [text, reasons.join("; ")].filter(Boolean).join(": "));
+  find("#standing").className = isHeld || isImpaired({ condition }) ? "bad" : "";
   say("#brief", Meta.Brief);
   const told = last ? [`Last step: ${last.transition}, by ${nameOf(last.signer)}, `, time(last.timestamp / 1000)] : [];
   find("#last-step").replaceChildren(...told);
@@ -132,8 +143,8 @@ function showHead({ boxes, last }, { Meta, Lifecycle, Pause, Policy, Recovery })
 
 let drawn = null;
 
-function showChart(next) {
-  drawn = next;
+function showChart(next, projection) {
+  drawn = { next, projection };
   const lifecycle = next.boxes.filter((box) => !box.is_hold);
   const top = {
     name: "lifecycle",
@@ -143,7 +154,8 @@ function showChart(next) {
     holds: [],
   };
   const place = find("#regions");
-  const drawRow = (region, isHold) => regionRow(region, isHold, next, place.clientWidth);
+  const drawRow = (region, isHold) =>
+    regionRow({ ...region, skipped: skippedPhases(region.name, projection) }, isHold, next, place.clientWidth);
   const moving = (box) => box.regions.filter((region) => region.phases.length > 1);
   const rows = next.boxes.flatMap((box) => moving(box).map((region) => drawRow(region, box.is_hold)));
   render(place, drawRow(top, false), rows);
@@ -161,15 +173,18 @@ function regionRow(region, isHold, { boxes, last, steps }, width) {
 }
 
 function redraw() {
-  if (drawn && find("#regions").clientWidth) showChart(drawn);
+  if (drawn && find("#regions").clientWidth) showChart(drawn.next, drawn.projection);
 }
 
 // --- next steps ------------------------------------------------------------------------------------------------------
 
-function showSteps({ boxes, steps }) {
-  const sorted = [...steps.filter((step) => step.is_open), ...steps.filter((step) => !step.is_open)];
-  render(find("#steps > div"), sorted.filter((step) => leadsOn(step, boxes)).map(stepDetails));
-  render(find("#other-steps > div"), sorted.filter((step) => !leadsOn(step, boxes)).map(stepDetails));
+function showSteps({ boxes, steps, waiting_for: waits = [] }) {
+  const isAwaited = (step) => waits.some((each) => each.step === step.transition);
+  const rank = (step) => (isAwaited(step) ? 0 : step.is_open ? 1 : 2);
+  const sorted = steps.toSorted((one, other) => rank(one) - rank(other));
+  const isNext = (step) => isAwaited(step) || leadsOn(step, boxes);
+  render(find("#steps > div"), sorted.filter(isNext).map(stepDetails));
+  render(find("#other-steps > div"), sorted.filter((step) => !isNext(step)).map(stepDetails));
 }
 
 /** Whether a step belongs to the way through the lifecycle. The others hold a project up, lead back, or end it. */

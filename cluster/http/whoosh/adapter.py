@@ -11,7 +11,7 @@ module must never answer from uncommitted state, and never propose one request u
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from types import MappingProxyType
 from typing import Any, NamedTuple
@@ -37,6 +37,8 @@ from swoosh.state import Project, ProjectRegions
 
 TRIES = 64
 BOOT_SECONDS = 2.0
+EPOCHS_SEARCHED = 256
+"""For how many steps of a region a repeat finds its first answer, if its generation is an epoch."""
 _ANY_WINDOW = "any"
 """The window to name where windows are always open: any name will do."""
 
@@ -83,8 +85,21 @@ class Intent(NamedTuple):
     may_be_overtaken: bool = False
 
 
-IntentFor = Callable[[Project], Intent | web.Response]
-"""Works out the transition for a project, or the answer if there is nothing to propose."""
+class AlreadyDone(NamedTuple):
+    """The project is already as the request wants it, so there is nothing to propose.
+
+    If this very request has made it so, in one of the ``generations``, it gets its first answer again. ``says`` and
+    ``asked`` are as in ``Intent``.
+    """
+
+    says: Mapping[str, Any]
+    generations: Iterable[Generation]
+    asked: Mapping[str, Any] | None = None
+
+
+Decision = Intent | AlreadyDone | web.Response
+IntentFor = Callable[[Project], Decision]
+"""Works out what a request means for a project. A response refuses or ignores the request."""
 
 
 # --- reading a request ------------------------------------------------------------------------------------------------
@@ -158,10 +173,10 @@ async def propose(
         if needs_read and (missing := await node.reader.read("linearizable", deadline(request))) is not None:
             return responses.respond(missing)
         intent = intent_for(node.machine.project(project_id) or state.absent(project_id))
-        if isinstance(intent, web.Response):
+        if not isinstance(intent, Intent):
             if may_be_stale:
                 continue
-            return intent
+            return answer_repeat(request, call, project_id, intent) if isinstance(intent, AlreadyDone) else intent
         answer = await _propose_once(request, call, project_id, intent, in_log_time=attempts.in_log_time)
         if may_be_stale and _rests_on_key(answer):
             continue
@@ -199,9 +214,21 @@ async def _has_booted(request: web.Request, project_id: str) -> bool:
     return False
 
 
-def already_done(project: Project, says: Mapping[str, Any]) -> web.Response:
-    """Success without a proposal: the project is already as requested."""
-    return responses.ok({"success": True, "duplicate": True, "state_hash": project.state_hash, **says})
+def answer_repeat(request: web.Request, call: Call, project_id: str, done: AlreadyDone) -> web.Response:
+    """Answer with the recorded outcome of the request. If another request has done the same, just report success."""
+    node = request.app[NODE]
+    for generation in done.generations:
+        for key in dict.fromkeys(_key(request, call, project_id, asked, generation) for asked in (done.asked, None)):
+            if first := transition.recorded(node, project_id, key):
+                return responses.for_whoosh(first, done.says, created=False)
+    project = node.machine.project(project_id) or state.absent(project_id)
+    return responses.ok({"success": True, "duplicate": True, "state_hash": project.state_hash, **done.says})
+
+
+def epochs_before(project: Project, region: str) -> range:
+    """The latest epochs of a region in which a request may have been applied, newest first."""
+    epoch = project.regions.epoch.get(region, 0)
+    return range(epoch - 1, max(epoch - 1 - EPOCHS_SEARCHED, -1), -1)
 
 
 def warned(warnings: Sequence[str]) -> dict[str, Any]:
@@ -214,10 +241,10 @@ async def _propose_once(
 ) -> Answer:
     """Return the recorded answer if the same request came before, else propose it now."""
     node = request.app[NODE]
-    key = _key(request, call, project_id, intent, intent.generation)
+    key = _key(request, call, project_id, intent.asked, intent.generation)
     # A caller may use its own key for two requests by mistake. The reducer notices, unless the inputs vary.
     is_known_by_key = intent.asked is not None or _said(request, "idem_key") is None
-    earlier = [_key(request, call, project_id, intent, generation) for generation in intent.repeats]
+    earlier = [_key(request, call, project_id, intent.asked, generation) for generation in intent.repeats]
     for each in (*earlier, key) if is_known_by_key else ():
         first = transition.recorded(node, project_id, each)
         if first is not None:
@@ -249,14 +276,16 @@ async def _recorded_outcome(request: web.Request, project_id: str, key: str) -> 
     return transition.recorded(node, project_id, key)
 
 
-def _key(request: web.Request, call: Call, project_id: str, intent: Intent, generation: Generation) -> str:
+def _key(
+    request: web.Request, call: Call, project_id: str, asked: Mapping[str, Any] | None, generation: Generation
+) -> str:
     """The idempotency key. It is always hashed, so that no caller can use the key of another caller or of a node.
 
     If the inputs vary, the reducer cannot see whether a caller used its own key twice, so the key then includes the
     request.
     """
     own = _said(request, "idem_key")
-    what = ["body", digest_hex("body", call.body), *generation] if own is None else ["key", own, intent.asked]
+    what = ["body", digest_hex("body", call.body), *generation] if own is None else ["key", own, asked]
     who = [project_id, call.caller.name, call.principal, request.method, request.path]
     return LEGACY_KEY + digest_hex("legacy", json.dumps([*who, *what]).encode())
 

@@ -15,7 +15,7 @@ from aiohttp import web
 from cluster.http import responses
 from cluster.http.request import NODE, deadline
 from cluster.http.whoosh import adapter, agents, descriptions, reading
-from cluster.http.whoosh.adapter import Call, Generation, Intent
+from cluster.http.whoosh.adapter import AlreadyDone, Call, Decision, Generation, Intent
 from cluster.node.automatic_votes import formation_inputs, profiles
 from cluster.node.node import Node
 from cluster.providers import lenient
@@ -188,7 +188,7 @@ def _is_planned(project: Project | None, role: str) -> bool:
     return council.phase == "PLAN_ROLES" and role in (*meta.planned_roles, *optional) and role not in roles_of(council)
 
 
-def _claim(node: Node, project: Project, call: Call, role: str) -> Intent | web.Response:
+def _claim(node: Node, project: Project, call: Call, role: str) -> Decision:
     regions = project.regions
     if not isinstance(regions, ProjectRegions) or regions.meta.phase == "ABSENT":
         return responses.refuse(Code.NOT_FOUND, f"there is no council {project.id}")
@@ -198,11 +198,11 @@ def _claim(node: Node, project: Project, call: Call, role: str) -> Intent | web.
         return responses.missing_part(f"council {project.id} has no role {role}; it has {_listed(council)}")
     says = _claimed(node, project.id, regions, role, call.agent)
     holder = _holder(council, role)
-    if holder == call.principal:
-        return adapter.already_done(project, says)
+    generation = (council.election, council.releases.get(role, 0))
+    if holder == call.principal:  # a member keeps its claim when another one is replaced in a new election
+        return AlreadyDone(says, ((election, generation[1]) for election in range(council.election, 0, -1)))
     if holder:
         return responses.conflict(f"role {role} of council {project.id} is taken by {reading.agent(holder)}")
-    generation = (council.election, council.releases.get(role, 0))
     inputs = {"role": role, "agent": call.agent}
     return Intent("COUNCIL_ROLE_CLAIMED", inputs, generation, says=says, created=True)
 
@@ -296,9 +296,11 @@ def artifacts(_: Node, project_id: str, regions: ProjectRegions) -> dict[str, An
 
 
 def _evidence(regions: ProjectRegions) -> Iterable[dict[str, Any]]:
-    for name, task in sorted(regions.execution.tasks.items()):
-        if task.state == "DONE":
-            yield {"kind": "task", "task": name, "reference": task.evidence, "agent_id": reading.agent(task.owner)}
+    finished = sorted((each.cycle, name, each.task) for name, each in regions.results.entries.entries())
+    running = ((regions.cycle, name, task) for name, task in regions.execution.tasks.items() if task.state == "DONE")
+    for cycle, name, task in (*finished, *running):
+        agent = reading.agent(task.owner)
+        yield {"kind": "task", "task": name, "cycle": cycle, "reference": task.evidence, "agent_id": agent}
 
 
 def _submitted(regions: ProjectRegions) -> Iterable[dict[str, Any]]:

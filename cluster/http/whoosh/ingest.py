@@ -17,7 +17,7 @@ from aiohttp import web
 from cluster.http import responses
 from cluster.http.request import NODE, deadline
 from cluster.http.whoosh import adapter, issues, reading, tasks
-from cluster.http.whoosh.adapter import Call, Intent, IntentFor
+from cluster.http.whoosh.adapter import AlreadyDone, Call, Decision, Intent, IntentFor
 from cluster.http.whoosh.issues import Issue
 from cluster.network.repositories import place
 from cluster.node.node import Node
@@ -62,13 +62,13 @@ async def post_ingest(request: web.Request) -> web.Response:
     return await adapter.propose(request, call, project_id, partial(_added, node, issue, wanted), is_current=True)
 
 
-def _added(node: Node, issue: Issue, sources: tuple[str, ...], project: Project) -> Intent | web.Response:
+def _added(node: Node, issue: Issue, sources: tuple[str, ...], project: Project) -> Decision:
     regions, kept = as_project(project.regions), issues.details(node, issue)
     name = issue.task_id(regions)
     says = {"project_id": project.id, "sources": list(sources), "task_id": f"{project.id}.{name}"}
     says |= adapter.warned(kept.warnings)
     if held := regions.tasks.entries.get(name):
-        return adapter.already_done(project, says | tasks.removal(held))
+        return already_added(name, says | tasks.removal(held))
     return addition(name, issue, issues.wording(node, issue, kept, outside=True), says)
 
 
@@ -76,6 +76,11 @@ def addition(name: str, issue: Issue, wording: Mapping[str, Any], says: Mapping[
     """TASKS_ADDED for an issue. Another request may bring the same issue at the same time."""
     inputs = {"tasks": [{"id": name, "source": issue.address, **wording}]}
     return Intent("TASKS_ADDED", inputs, ("task",), says=says, asked={"task": name}, may_be_overtaken=True)
+
+
+def already_added(name: str, says: Mapping[str, Any]) -> AlreadyDone:
+    """The board has the issue as the request describes it."""
+    return AlreadyDone(says, [("task",)], asked={"task": name})
 
 
 async def by_repository(request: web.Request, spelled: tuple[str, ...]) -> str | None:
@@ -116,13 +121,13 @@ async def add_repository(
     the next one brings the repository again. The caller has just done a linearizable read."""
     says = {"project_id": project_id, "sources": list(where[:1]), **adapter.warned(warnings)}
 
-    def intent_for(project: Project) -> Intent | web.Response:
+    def intent_for(project: Project) -> Decision:
         intent = _resolved(where[:1], project) if _needs_repository(project, where) else None
-        return intent._replace(says=says) if isinstance(intent, Intent) else adapter.already_done(project, says)
+        return intent._replace(says=says) if isinstance(intent, Intent) else AlreadyDone(says, ())
 
     project = request.app[NODE].machine.project(project_id)
     if project is not None and not _needs_repository(project, where):
-        return adapter.already_done(project, says)
+        return adapter.answer_repeat(request, call, project_id, AlreadyDone(says, ()))
     return await _change_sources(request, call, project_id, intent_for)
 
 
@@ -145,7 +150,7 @@ def _needs_repository(project: Project, where: tuple[str, ...]) -> bool:
     )
 
 
-def _resolved(wanted: tuple[str, ...], project: Project) -> Intent | web.Response:
+def _resolved(wanted: tuple[str, ...], project: Project) -> Intent | AlreadyDone:
     """The next transition towards ingesting the wanted sources.
 
     Raises:
@@ -155,7 +160,8 @@ def _resolved(wanted: tuple[str, ...], project: Project) -> Intent | web.Respons
     says = {"project_id": project.id, "sources": list(wanted)}
     held, epoch = regions.ingestion, regions.epoch.get("Ingestion", 0)
     if held.phase != "DISCOVER" and set(wanted) <= set(held.source_set):
-        return adapter.already_done(project, says)
+        generations = ((epoch,) for epoch in adapter.epochs_before(project, "Ingestion"))
+        return AlreadyDone(says, generations, asked={"sources": list(wanted)})
     if held.phase == "DISCOVER" and held.last_error != MORE_SOURCES:
         return Intent("INGESTION_SOURCES_RESOLVED", {"sources": list(wanted)}, (epoch,), says=says)
     every = sorted({*held.source_set, *wanted})

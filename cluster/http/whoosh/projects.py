@@ -52,7 +52,9 @@ def _listed(node: Node, shown: Iterable[tuple[str, ProjectRegions]], counts: Map
     """The list in pieces, since briefs may be long."""
     yield msgspec.json.encode(counts)[:-1] + b',"projects":['
     for position, (name, regions) in enumerate(shown):
-        yield b"," * (position > 0) + msgspec.json.encode(view(node, name, regions) | reading.erasure(node, regions))
+        yield b"," * (position > 0) + msgspec.json.encode(
+            view(node, name, regions) | reading.status(node, name, regions)
+        )
     yield b"]}"
 
 

@@ -10,6 +10,7 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.access import authorise
+from cluster.http.project_status import status_fields
 from cluster.http.request import NODE, Handler, consistent, context_of, number
 from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
@@ -48,16 +49,17 @@ async def of_project(request: web.Request, view: View, what: str) -> web.Respons
         return responses.refuse(Code.NOT_FOUND, f"there is no {what} {named[:80]}")
     context_of(request).project = project.id
     assert isinstance(project.regions, ProjectRegions)
-    shown = view(node, project.id, project.regions) | erasure(node, project.regions)
+    shown = view(node, project.id, project.regions) | status(node, project.id, project.regions)
     return responses.ok({**shown, "state_hash": project.state_hash})
 
 
-def erasure(node: Node, regions: ProjectRegions) -> dict[str, Any]:
-    """The field `erased` for an erased project: who erased it, and when."""
-    if not (found := regions.retention.erasure):
-        return {}
-    identity = node.machine.registry.cluster.identities.entries.get(found.by)
-    return {"erased": {"by": found.by, "name": identity.name if identity else "", "at": time_text(found.at_ms)}}
+def status(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
+    """The fields that say what a project waits for, and for an erased one who erased it, and when."""
+    fields = status_fields(node, project_id, regions)
+    if found := regions.retention.erasure:
+        identity = node.machine.registry.cluster.identities.entries.get(found.by)
+        fields["erased"] = {"by": found.by, "name": identity.name if identity else "", "at": time_text(found.at_ms)}
+    return fields
 
 
 def find(node: Node, named: str) -> Project | None:

@@ -1,11 +1,12 @@
 """WHOOSH's routes for tasks: list, claim, complete, review. Ids are `<project>.<task>`.
 
-A project's tasks are those on its board, which any agent may take, and those of a plan that its council has locked.
+A project's tasks are those on its board, which any agent may take, those of a plan that its council has locked, and
+the finished tasks of its earlier plans.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -15,7 +16,7 @@ from cluster.agents.policy.goals import PRIORITIES
 from cluster.http import responses
 from cluster.http.request import NODE, context_of
 from cluster.http.whoosh import adapter, agents, reading, results
-from cluster.http.whoosh.adapter import Call, Generation, Intent
+from cluster.http.whoosh.adapter import AlreadyDone, Call, Decision, Generation, Intent
 from cluster.http.whoosh.results import Ending, Result
 from cluster.node.indexes import STATUS, AnyTask, TasksByStatus
 from cluster.node.node import Node
@@ -26,9 +27,9 @@ from swoosh.errors import Malformed
 from swoosh.hashing import is_commit, names_result
 from swoosh.hlc import time_text
 from swoosh.outcome import Code
-from swoosh.state import AttemptOutcome, BoardTask, Project, ProjectRegions, Task, as_project
+from swoosh.state import AttemptOutcome, BoardTask, FinishedTask, Project, ProjectRegions, Task, as_project
 
-IntentForTask = Callable[[Call, Project, "Found", AnyTask], Intent | web.Response]
+IntentForTask = Callable[[Call, Project, "Found", Task | BoardTask, Generation], Decision]
 TASKS = web.AppKey("tasks_by_status", TasksByStatus)
 LEASE_MS = 24 * 3600 * 1000
 """How long a claim lasts. The cluster gives a task back before, once its agent counts as gone."""
@@ -77,6 +78,9 @@ async def get_task(request: web.Request) -> web.Response:
 
 def view(project_id: str, regions: ProjectRegions, name: str, task: AnyTask) -> dict[str, Any]:
     """A task in WHOOSH's format."""
+    if isinstance(task, FinishedTask):
+        ended = {"cycle": task.cycle, "delivered": task.delivered, "finished_at": time_text(task.since_ms)}
+        return view(project_id, regions, name, task.task) | ended
     status, result = STATUS[task.state], task.note if isinstance(task, BoardTask) else task.result
     shown: dict[str, Any] = {
         "id": f"{project_id}.{name}",
@@ -96,7 +100,7 @@ def view(project_id: str, regions: ProjectRegions, name: str, task: AnyTask) -> 
         "ucxl_address": council_address(project_id, task=name),
     }
     if isinstance(task, Task):
-        return shown
+        return shown | {"cycle": regions.cycle, "reason": _last_reason(task.rejections, task.state)}
     if task.removed:
         return shown | {"description": removed_tasks.removal_text(name, task), **removal(task)}
     return shown | _of_board(task)
@@ -117,8 +121,13 @@ def _of_board(task: BoardTask) -> dict[str, Any]:
         "issue_url": task.source or None,
         "labels": list(issue.labels if issue else task.labels or ()),
         "created_at": time_text(issue.added_ms) if issue else None,
-        "reason": task.reasons[-1] if task.reasons and STATUS[task.state] != "completed" else None,
+        "reason": _last_reason(task.reasons, task.state),
     }
+
+
+def _last_reason(reasons: Sequence[str], state: str) -> str | None:
+    """Why the task was last opened again, unless it has been completed since."""
+    return reasons[-1] if reasons and STATUS[state] != "completed" else None
 
 
 def find(node: Node, named: str) -> Found | None:
@@ -137,12 +146,12 @@ def find(node: Node, named: str) -> Found | None:
 
 
 def _task(regions: ProjectRegions, name: str) -> AnyTask | None:
-    return regions.execution.tasks.get(name) or regions.tasks.entries.get(name)
+    return regions.execution.tasks.get(name) or regions.tasks.entries.get(name) or regions.results.entries.get(name)
 
 
 def unknown(named: str) -> web.Response:
     """The answer if there is no such task."""
-    return responses.refuse(Code.NOT_FOUND, f"there is no task {named[:120]} on a board or in a plan that is locked")
+    return responses.refuse(Code.NOT_FOUND, f"there is no task {named[:120]}; GET /api/v1/tasks lists the tasks")
 
 
 # --- work -------------------------------------------------------------------------------------------------------------
@@ -163,7 +172,7 @@ async def post_complete(request: web.Request) -> web.Response:
 async def post_review(request: web.Request) -> web.Response:
     """TASK_JUDGED or EXECUTION_APPROVAL_RECORDED, by an agent that did not do the task itself.
 
-    WHOOSH had no such route. Without it, a council of agents without keys could never leave REVIEW.
+    WHOOSH had no such route. Agents that do not know it need the setting council_review, or an operator's verdict.
     """
     return await _of_task(request, _review, usual_state="DONE")
 
@@ -183,36 +192,45 @@ async def _of_task(request: web.Request, intent: IntentForTask, *, usual_state: 
     if found is None:
         return unknown(named)
 
-    def of(project: Project) -> Intent | web.Response:
+    def of(project: Project) -> Decision:
         assert isinstance(project.regions, ProjectRegions)
         task = _task(project.regions, found.name)
         if isinstance(task, BoardTask) and task.removed:
             to_do = "Do not try again: a removed task never changes."
             return responses.conflict(removed_tasks.refusal_text(found.name, task), retryable=False, help=to_do)
-        return unknown(named) if task is None else intent(call, project, found, task)
+        if task is None:
+            return unknown(named)
+        if not isinstance(task, FinishedTask):
+            return intent(call, project, found, task, _generation(project, task))
+        if isinstance(repeat := intent(call, project, found, task.task, _generation(project, task)), AlreadyDone):
+            return repeat
+        reason = f"task {found.name} is finished, and its plan has ended"
+        return responses.conflict(reason, retryable=False, help="Choose a task from GET /api/v1/tasks?status=open.")
 
     return await adapter.propose(request, call, found.project, of, is_current=not is_usual, optimistic=is_usual)
 
 
-def _claim(call: Call, project: Project, found: Found, task: AnyTask) -> Intent | web.Response:
+def _claim(call: Call, project: Project, found: Found, task: Task | BoardTask, generation: Generation) -> Decision:
     says = _says(found, call, "claimed")
     if task.state != "OPEN" and task.owner == call.principal:
-        return adapter.already_done(project, {**says, "status": STATUS[task.state]})
-    generation = _generation(project, task)
+        claimed_in = ("board", task.claims - 1) if isinstance(task, BoardTask) else generation
+        return AlreadyDone({**says, "status": STATUS[task.state]}, [claimed_in])
     if isinstance(task, BoardTask):
         inputs = {"task": found.name, "agent": call.agent, "lease_ms": LEASE_MS}
         return Intent("TASK_CLAIMED", inputs, generation, says=says)
     return Intent("EXECUTION_TASK_CLAIMED", {"task": found.name}, generation, says=says)
 
 
-def _ended(node: Node, call: Call, project: Project, found: Found, task: AnyTask) -> Intent | web.Response:
+def _ended(
+    node: Node, call: Call, project: Project, found: Found, task: Task | BoardTask, generation: Generation
+) -> Decision:
     result = results.read(call.document, node.secret_check.scanner)
     says = {**_says(found, call, "completed"), "evidence": result.evidence, **adapter.warned(result.warnings)}
     if STATUS[task.state] == "completed" and task.owner == call.principal and result.evidence in _results(task):
-        return adapter.already_done(project, says)
+        return AlreadyDone(says, [generation])
     if result.ending is not Ending.COMPLETED:
-        return _given_back(call, project, found, task, result)
-    generation, inputs = _generation(project, task), {"task": found.name}
+        return _given_back(call, project, found, task, generation, result)
+    inputs = {"task": found.name}
     is_late = node.chart.keeps_whoosh_details and _is_late(call, task, result)
     if isinstance(task, BoardTask):
         inputs |= {"commit" if is_commit(result.evidence) else "evidence": result.evidence, "note": result.text}
@@ -223,10 +241,15 @@ def _ended(node: Node, call: Call, project: Project, found: Found, task: AnyTask
     elif result.text:
         says |= adapter.warned(["result: its text is not kept until an admin runs `swoosh upgrade activate`"])
     transition = "EXECUTION_TASK_COMPLETED_LATE" if is_late else "EXECUTION_TASK_COMPLETED"
-    return Intent(transition, inputs, generation, says=says)
+    # The agent may have missed the answer to its result in the last cycle, and the next plan has this id too.
+    regions = as_project(project.regions)
+    earlier = regions.results.entries.get(f"{found.name}@{regions.cycle - 1}")
+    is_its_task = call.principal in (task.owner, task.last_owner)
+    repeats = (_generation(project, earlier),) if earlier and not is_its_task else ()
+    return Intent(transition, inputs, generation, repeats, says=says)
 
 
-def _is_late(call: Call, task: AnyTask, result: Result) -> bool:
+def _is_late(call: Call, task: Task | BoardTask, result: Result) -> bool:
     """Whether the task is open after this agent's claim. A result that was turned down does not count a second time."""
     if task.state != "OPEN":
         return False
@@ -238,16 +261,18 @@ def _is_late(call: Call, task: AnyTask, result: Result) -> bool:
     return last.outcome == AttemptOutcome.INTERRUPTED or result.evidence not in _results(task)
 
 
-def _given_back(call: Call, project: Project, found: Found, task: AnyTask, result: Result) -> Intent | web.Response:
+def _given_back(
+    call: Call, project: Project, found: Found, task: Task | BoardTask, generation: Generation, result: Result
+) -> Decision:
     """Open the task again. If the agent's claim is over already, there is nothing to do."""
     says = {**_says(found, call, "open"), "claimed_by": None, "evidence": None, **adapter.warned(result.warnings)}
-    generation, has_it = _generation(project, task), task.owner == call.principal
+    has_it = task.owner == call.principal
     owners = [task.last_owner] if isinstance(task, Task) else [each.owner for each in task.attempts or ()]
     if not has_it and call.principal in owners:
         now = {"status": STATUS[task.state], "claimed_by": reading.agent(task.owner) or None}
-        return adapter.already_done(project, says | now)
+        return AlreadyDone(says | now, _generations_of_claims(call, task, generation))
     if isinstance(task, Task):
-        before = () if has_it else ((generation[0], task.releases - 1),)
+        before = () if has_it else tuple(_generations_of_claims(call, task, generation))
         return Intent("EXECUTION_TASK_RELEASED", {"task": found.name}, generation, repeats=before, says=says)
     has_failed = result.ending is Ending.FAILED
     if has_failed:
@@ -256,17 +281,17 @@ def _given_back(call: Call, project: Project, found: Found, task: AnyTask, resul
     return Intent("TASK_RETURNED", {"task": found.name, "reason": reason, "failed": has_failed}, generation, says=says)
 
 
-def _review(call: Call, project: Project, found: Found, task: AnyTask) -> Intent | web.Response:
+def _review(call: Call, project: Project, found: Found, task: Task | BoardTask, generation: Generation) -> Decision:
     verdict = lenient.text(call.document, "verdict", "decision", longest=limits.NAME_CHARS_MAX).lower()
     reason = lenient.text(call.document, "reason", "comment")
     says = {**_says(found, call, STATUS[task.state]), "claimed_by": reading.agent(task.owner), "verdict": verdict}
     given = task.verdicts.get(call.principal)
     if given is not None and (given.verdict, given.reason) == (verdict, reason):
-        return adapter.already_done(project, says)
+        in_plan = ((*generation, epoch) for epoch in adapter.epochs_before(project, "Execution"))
+        return AlreadyDone(says, [generation] if isinstance(task, BoardTask) else in_plan)
     read, results = lenient.text(call.document, "commit", "evidence"), _results(task)
     if read and not any(names_result(read, result) for result in results):
         return responses.conflict(f"the result is now {' '.join(results)}, not {read[:80]}; read it and judge again")
-    generation = _generation(project, task)
     if isinstance(task, BoardTask):
         inputs = {"task": found.name, "commit": task.commit or task.evidence, "verdict": verdict, "reason": reason}
         if verdict == "reject":
@@ -282,18 +307,31 @@ def _status_after_failure(project: Project, task: BoardTask) -> str:
     return STATUS["STUCK" if is_last_try else "OPEN"]
 
 
-def _results(task: AnyTask) -> tuple[str, ...]:
+def _results(task: Task | BoardTask) -> tuple[str, ...]:
     """What its agent has handed in."""
     return tuple(filter(None, (task.evidence, task.commit if isinstance(task, BoardTask) else "")))
 
 
 def _generation(project: Project, task: AnyTask) -> Generation:
-    """How often the task was claimed on its board, or the plan and how often the task was released under it."""
+    """How often the task was claimed on its board, or the plan and how often the task was released under it.
+
+    The same plan may be locked again in a later cycle, so a plan that statechart 7 has locked also has its cycle.
+    """
     if isinstance(task, BoardTask):
         return ("board", task.claims)
-    assert isinstance(project.regions, ProjectRegions)
-    plan = project.regions.execution.plan
-    return ("" if plan is None else plan.plan_hash, task.releases)
+    if isinstance(task, FinishedTask):
+        return (task.plan_hash, task.task.releases, task.cycle)
+    regions = as_project(project.regions)
+    plan_hash = "" if regions.execution.plan is None else regions.execution.plan.plan_hash
+    return (plan_hash, task.releases, regions.cycle) if "Results" in regions.epoch else (plan_hash, task.releases)
+
+
+def _generations_of_claims(call: Call, task: Task | BoardTask, present: Generation) -> list[Generation]:
+    """The generations of the agent's claims that have ended, newest first. A plan's task remembers only the last."""
+    if isinstance(task, BoardTask):
+        return [("board", each.number) for each in reversed(task.attempts or ()) if each.owner == call.principal]
+    plan_hash, _, *cycle = present
+    return [(plan_hash, task.releases - 1, *cycle)]
 
 
 def _says(found: Found, call: Call, status: str) -> dict[str, Any]:

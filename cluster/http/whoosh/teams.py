@@ -36,7 +36,8 @@ async def get_team(request: web.Request) -> web.Response:
 def view(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
     """A team in the format of the first table of WHOOSH's schema, as far as SWOOSH has the values."""
     held = councils.council(node, project_id, regions)
-    meta, tasks = regions.meta, regions.execution.tasks
+    meta, tasks, earlier = regions.meta, regions.execution.tasks, len(regions.results.entries)
+    completed = earlier + sum(task.state == "DONE" for _, task in tasks.entries())
     return {
         "id": project_id,
         "team_name": project_id,
@@ -47,7 +48,7 @@ def view(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]
         "repository_url": meta.repository,
         "ucxl_address": held["ucxl_address"],
         "members": held["members"],
-        "tasks": {"total": len(tasks), "completed": sum(task.state == "DONE" for task in tasks.values())},
+        "tasks": {"total": earlier + len(tasks), "completed": completed},
         "created_at": time_text(HLC.parse(meta.created_hlc).ms),
     }
 

@@ -248,9 +248,7 @@ def _closed(event: IssueEvent, project: Project) -> Intent | web.Response:
             return Intent("TASK_DROPPED", inputs, ("task",), says=_says(project, name), asked={"task": name})
 
 
-def _released(
-    node: Node, issue: Issue, meaning: _Meaning, needs_label_off: bool, project: Project
-) -> Intent | web.Response:
+def _released(node: Node, issue: Issue, meaning: _Meaning, needs_label_off: bool, project: Project) -> adapter.Decision:
     """TASKS_ADDED or TASK_EDITED. With ``needs_label_off``, only a text with which the label came back counts."""
     regions, kept = as_project(project.regions), issues.details(node, issue)
     name, wording = issue.task_id(regions), issues.wording(node, issue, kept, outside=not meaning.is_inside)
@@ -261,7 +259,7 @@ def _released(
         return _ignored_as_removed(name, held)
     if (held.title, held.text, held.outside) == (issue.title, issue.text, wording["outside"]):
         if not (kept.differ_from(held) and takes_new_text(held)):
-            return adapter.already_done(project, says)
+            return ingest.already_added(name, says)
     elif needs_label_off and noted(held, Topic.LABEL) != text_hash(issue.title, issue.text):
         return responses.ignored(f"task {name} keeps its text; take the label off and put it on again for the new one")
     elif not takes_new_text(held):

@@ -37,11 +37,13 @@ class Session(msgspec.Struct, frozen=True):
         can_act: whether it has the routes ``local/…``, with actions, diffs and transcripts.
         project: the one for which it has them.
         user: the name in which it signs actions.
+        can_judge: whether it takes verdicts on the tasks of councils, in any project.
     """
 
     can_act: bool = False
     project: str | None = None
     user: str | None = None
+    can_judge: bool = False
 
 
 def view_for(name: str, query: Mapping[str, str]) -> Callable[[Source], Sliced[msgspec.Struct]]:

@@ -1,0 +1,31 @@
+// Shows a project's condition and what it waits for, as the node has worked them out.
+
+import { element } from "./dom.js";
+import { duration } from "./format.js";
+import { command } from "./ui.js";
+
+const PEOPLE = ["operator", "admin", "policy signer"];
+
+/** Whether a project is held or degraded. */
+export function isImpaired({ condition }) {
+  return condition === "held" || condition === "degraded";
+}
+
+/** One line for a list, such as "Held. Waits for the end of its pause (from: operator)". */
+export function statusLine({ condition, waiting_for: waits }) {
+  const word = condition === "running" ? "" : condition[0].toUpperCase() + condition.slice(1);
+  const more = waits.length > 1 ? `, and ${waits.length - 1} more` : "";
+  return [word, waits.length > 0 && `Waits for ${awaitedText(waits[0])}${more}`].filter(Boolean).join(". ");
+}
+
+function awaitedText({ what, who, opens_in_ms: opensInMs }) {
+  const window = opensInMs && `its window opens in ${duration(opensInMs + 999)}`;
+  return `${what} (${[who !== "clock" && `from: ${who}`, window].filter(Boolean).join("; ")})`;
+}
+
+/** A list item with the commands that may help. */
+export function awaitedItem(awaited) {
+  const remedy = (each) => element("p", { class: "muted" }, `${each.purpose}: `, command(each.command));
+  const text = element("p", { class: PEOPLE.includes(awaited.who) ? "needs-person" : null }, awaitedText(awaited));
+  return element("li", { key: awaited.step ?? awaited.what }, text, awaited.remedies.map(remedy));
+}

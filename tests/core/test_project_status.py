@@ -1,0 +1,114 @@
+"""What a project is said to wait for is true, and the commands that are offered end the wait."""
+
+import json
+import shlex
+
+import pytest
+
+from chaos.workload import steer
+from chaos.workload.solo import Solo, the_chart
+from swoosh.outcome import Accepted
+from swoosh.project_status import Condition, Party, status_of
+from tests.helpers.charts import released_chart
+
+
+def status(solo):
+    return status_of(solo.chart, solo.project, solo.regions(), solo.machine.registry, solo.now_ms)
+
+
+def in_phase(phase, chart=None, **settings):
+    solo = Solo(chart or the_chart(), settings=settings)
+    steer.drive(solo, lambda regions: regions.execution.phase == phase)
+    return solo
+
+
+def type_proposal(solo, command):
+    _, _, transition, _, project, _, inputs = shlex.split(command)
+    outcome = solo.propose(transition, json.loads(inputs), project=project, signer=None if "@" in project else "op")
+    assert isinstance(outcome, Accepted), outcome
+
+
+@pytest.mark.parametrize("windows", ["tidal", "always_open", "backbeat"])
+def test_each_step_of_two_cycles_was_awaited(windows):
+    solo = in_phase("PLAN", window_source=windows)
+    while len(solo.regions().execution.history) < 2:
+        awaited = {each.step for each in status(solo).waiting_for}
+        assert steer.step(solo).transition in awaited
+
+
+def test_a_project_that_is_being_prepared_always_waits_for_something():
+    solo = Solo(the_chart())
+    while solo.regions().execution.phase == "IDLE":
+        assert status(solo).waiting_for
+        steer.step(solo)
+
+
+def test_a_review_that_nobody_has_begun_waits_for_a_person_with_both_remedies():
+    solo = in_phase("REVIEW")
+    [awaited] = status(solo).waiting_for
+    assert (awaited.who, awaited.needs_person) == (Party.OPERATOR, True)
+    review, setting = (each.command for each in awaited.remedies)
+    assert review == "swoosh review --project default"
+    type_proposal(solo, setting)
+    assert [each.step for each in status(solo).waiting_for] == ["EXECUTION_APPROVED"]
+
+
+def test_a_review_waits_for_members_until_they_have_all_judged_without_deciding():
+    solo = in_phase("REVIEW")
+    for signer, verdict, tasks in [
+        ("alice", "approve", ["t1", "t3"]),
+        ("bob", "approve", ["t2", "t3"]),
+        ("carol", "approve", ["t2"]),
+    ]:
+        solo.propose("EXECUTION_APPROVAL_RECORDED", {"verdict": verdict, "tasks": tasks}, signer=signer)
+        assert [each.who for each in status(solo).waiting_for] == [Party.MEMBERS]
+    solo.propose("EXECUTION_APPROVAL_RECORDED", {"verdict": "reject", "tasks": ["t1"], "reason": "no"}, signer="carol")
+    assert [(each.who, each.what) for each in status(solo).waiting_for] == [(Party.OPERATOR, "verdicts on 1 task")]
+
+
+def test_under_an_older_statechart_the_remedies_begin_with_its_upgrade():
+    [awaited] = status(in_phase("REVIEW", released_chart(6))).waiting_for
+    assert awaited.remedies[0].command == "swoosh upgrade activate"
+
+
+def test_a_step_whose_window_is_closed_waits_for_the_clock():
+    solo = in_phase("WORK")
+    steer.drive(solo, lambda regions: all(task.state == "DONE" for task in regions.execution.tasks.values()))
+    [awaited] = status(solo).waiting_for
+    assert (awaited.who, awaited.step) == (Party.CLOCK, "EXECUTION_REVIEW_OPENED")
+    solo.tick(awaited.opens_in_ms)
+    assert isinstance(solo.propose("EXECUTION_REVIEW_OPENED"), Accepted)
+
+
+@pytest.mark.parametrize(
+    ("transition", "inputs", "condition"),
+    [
+        ("CONTROL_PAUSED", {"reason": "it's `late`"}, Condition.HELD),
+        ("ENVIRONMENT_DEGRADED", {"reason": "maintenance"}, Condition.DEGRADED),
+        ("COUNCIL_MEMBER_EJECTED", {"role": "lead", "reason": "gone"}, Condition.RUNNING),
+    ],
+)
+def test_the_offered_command_ends_the_wait_for_an_operator(transition, inputs, condition):
+    solo = in_phase("WORK")
+    assert isinstance(solo.propose(transition, inputs, signer="op"), Accepted)
+    assert status(solo).condition is condition
+    [awaited] = [each for each in status(solo).waiting_for if each.needs_person]
+    type_proposal(solo, awaited.remedies[-1].command)
+    assert (status(solo).condition, status(solo).needs_person) == (Condition.RUNNING, False)
+
+
+def test_a_board_waits_for_its_tasks_and_a_closed_project_for_nothing():
+    solo = Solo(the_chart())
+    solo.project = "atlas"
+    solo.propose("PROJECT_CREATED", {"brief": "Map it"})
+    steer.drive(solo, lambda regions: regions.boot.licensed)
+    assert [each.step for each in status(solo).waiting_for] == ["TASKS_ADDED"]
+    solo.propose("TASKS_ADDED", {"tasks": [{"id": name, "title": name} for name in "ab"]})
+    solo.propose("TASK_CLAIMED", {"task": "a", "agent": "ada", "lease_ms": 60_000})
+    solo.propose("TASK_RETURNED", {"task": "a", "outcome": "question", "reason": "Which one?"})
+    assert [(each.who, each.what) for each in status(solo).waiting_for] == [
+        (Party.OPERATOR, "a decision about 1 task"),
+        (Party.AGENTS, "claims to 1 task on its board"),
+    ]
+    solo.propose("PROJECT_CLOSED", {"reason": "enough"})
+    assert (status(solo).condition, status(solo).waiting_for) == (Condition.CLOSED, ())

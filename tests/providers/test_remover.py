@@ -1,0 +1,50 @@
+"""A council's finished tasks leave the nodes after the retention period, and the archive is shown to have them."""
+
+import json
+
+from chaos.workload import steer
+from chaos.workload.solo import TERM
+from cluster.integrity.archive_check import ArchiveCheck
+from cluster.integrity.stored import subject
+from cluster.providers.archive import Archiver
+from cluster.providers.provider import Leadership
+from cluster.providers.remover import Remover
+from cluster.runtime.clock import ManualClock
+from cluster.security.node_key import NodeKey
+from cluster.storage import archive
+from tests.helpers.running import running, turns
+from tests.helpers.stored_solo import PERIOD_MS, StoredSolo
+
+
+async def test_a_councils_finished_tasks_move_to_the_archive():
+    solo, folder = StoredSolo(settings={"window_source": "always_open"}), archive.MemoryFolder()
+    steer.drive(solo, lambda regions: len(regions.execution.history) == 2)
+    finished = set(solo.regions().results.entries)
+    assert {"t1", "t1@1"} <= finished
+    solo.set_period(archive=True)
+    solo.tick(2 * PERIOD_MS)
+    clock, cluster_id = ManualClock(solo.now_ms * 1000), solo.machine.cluster_id
+
+    async def submit(items, deadline):
+        solo.now_ms = clock.wall_us() // 1000
+        return list(solo.apply(*items).outcomes)
+
+    remover = Remover(solo.store, Archiver("/archive", folder, cluster_id), [], list)
+    async with running(remover.run(Leadership(TERM, solo.machine, clock, NodeKey.of(solo.keys["n1"]), submit))):
+        for _ in range(100):
+            clock.advance(0.01)
+            await turns(10)
+    results = solo.regions().results
+    assert (len(results.entries), results.removed, remover.trouble) == (0, len(finished), None)
+    [(_, path)] = archive.task_files(folder, cluster_id, "default", archive.TaskKind.COUNCIL)
+    assert archive.tasks_in(folder, path).keys() == finished
+    assert "ucxl://evidence/t1" in json.dumps(archive.tasks_in(folder, path)["t1"])
+
+    def findings():
+        check = ArchiveCheck(subject(solo.kv, solo.chart), folder)
+        check.run()
+        return [each.reason for each in check.findings]
+
+    assert findings() == []
+    del folder.files[path]
+    assert "no file has the task" in findings()[0]

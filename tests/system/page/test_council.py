@@ -1,0 +1,49 @@
+"""An operator reads what a council waits for, and judges its tasks, on the page that `swoosh open` serves."""
+
+import pytest
+from playwright.async_api import expect
+
+from cluster.agents.page.address import PORTS
+from cluster.agents.page.operator_page import serving_operator_page
+from swoosh.client import Client, Key
+from tests.helpers.council_desk import CouncilDesk
+from tests.helpers.desk import KEYS
+from tests.helpers.node_page import MARKUP, serving
+from tests.helpers.page import assert_accessible
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+
+async def test_an_operator_judges_the_tasks_of_a_council(context, page, watch):
+    desk = CouncilDesk.seated()
+    desk.lock("lexer", "parser")
+    desk.work(MARKUP)
+    desk.open_review()
+    watch.expect("status of 409")
+    async with serving(desk, context) as url, Client(url, key=Key(KEYS["operator"].private)) as client:
+        await page.goto(f"{url}#atlas")
+        await expect(page.locator("#waits")).to_contain_text("which nobody has begun to review (from: operator)")
+        await expect(page.locator("#council-tasks footer")).to_contain_text("swoosh open --project atlas")
+        await expect(page.locator("#council-tasks").get_by_role("button", name="Approve")).to_have_count(0)
+        environment = page.get_by_role("img", name="Environment: in ready")
+        await expect(environment.locator(".station.skipped")).to_have_text(["allocate", "provision", "healthcheck"])
+        await expect(page.get_by_role("img", name="Execution: in review")).to_contain_text("reverb")
+
+        async with serving_operator_page(client, [url.rstrip("/")], None, PORTS, "atlas") as address:
+            await page.goto(address)
+            lexer, parser = (page.locator("#council-tasks li", has_text=name) for name in ("lexer", "parser"))
+            await expect(lexer.locator(".result")).to_have_text(MARKUP)
+            await assert_accessible(page)
+            await lexer.get_by_role("button", name="Approve").click()
+            await expect(lexer).to_contain_text("operator approves")
+
+            desk.clock.move_to("work")
+            desk.clock.ms += 29_900
+            await parser.get_by_role("button", name="Reject").click()
+            await page.get_by_label("What should change?").fill("No tests.")
+            await page.get_by_role("dialog").get_by_role("button", name="Reject").click()
+            await expect(parser).to_contain_text("is sent when the review window opens")
+            assert not desk.regions.execution.tasks["parser"].verdicts
+            desk.clock.move_to("review")
+            await expect(parser).to_contain_text("operator rejects: No tests.")
+            await page.close()
