@@ -17,17 +17,18 @@ from pathlib import Path
 
 import click
 
+from cluster.agents.local.throwaway import remove_abandoned
 from cluster.chaos import remote, report
 from cluster.chaos.command_faults import CommandFaults, FaultCommands, read_commands
 from cluster.chaos.faults import Aborted, Teller
-from cluster.chaos.leftovers import Record, recorded_cluster, unrepaired
+from cluster.chaos.leftovers import Record, leftovers_folder, recorded_cluster, unrepaired
 from cluster.chaos.local_faults import LOCAL_FAULTS
 from cluster.chaos.nodes import Nodes
 from cluster.chaos.own_projects import Experiment
 from cluster.chaos.plan import BadPlan, Do, Plan, To, default_plan, read
 from cluster.chaos.programs import Trouble
 from cluster.chaos.result import Ending, Result
-from cluster.chaos.throwaway import remove_abandoned, throwaway
+from cluster.chaos.throwaway import throwaway
 from cluster.cli import known_clusters
 from cluster.cli.questions import is_user_present
 from cluster.cli.shared import FILE, address, fail, output_option, print_json, read_text, say
@@ -133,7 +134,7 @@ def _plan(file: Path | None, possible: Collection[Do]) -> Plan:
 
 async def _repair(target: _Target | None) -> bool:
     """Undo what earlier runs have left. Returns whether that has changed the operator's cluster."""
-    if remove_abandoned():
+    if remove_abandoned(leftovers_folder()):
         say("Removed the throwaway cluster of a run that was killed.")
     if target is None or not (cluster_id := recorded_cluster(target.endpoints)):
         return False

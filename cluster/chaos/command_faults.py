@@ -22,8 +22,9 @@ import msgspec
 from cluster.agents.policy.text import tail
 from cluster.chaos.faults import READY_WITHIN_SECONDS, Aborted, Fault, Injector
 from cluster.chaos.leftovers import Command, Record
-from cluster.chaos.nodes import ASK_SECONDS, Nodes
+from cluster.chaos.nodes import Nodes
 from cluster.chaos.plan import Do, Step
+from cluster.cli.node_survey import ASK_SECONDS
 from cluster.runtime.together import end_all
 from swoosh import text
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.agents.local.throwaway import state_folder
 from cluster.agents.names import hold, is_held
 from cluster.chaos.faults import Aborted
 from cluster.runtime.durable import new_file, sync_names
@@ -37,7 +38,7 @@ class Record:
 
     def __init__(self, cluster_id: str, endpoints: list[str]) -> None:
         """Raises Aborted: another run has it, or it is damaged."""
-        self.path = state_folder() / f"{cluster_id.encode().hex()[:128]}.json"
+        self.path = leftovers_folder() / f"{cluster_id.encode().hex()[:128]}.json"
         lock = hold(self.path.with_suffix(".lock"))
         if lock is None:
             raise Aborted("another `swoosh chaos` is running against this cluster; wait for it, or stop it")
@@ -57,20 +58,20 @@ class Record:
         os.close(self._lock)
 
 
-def state_folder() -> Path:
-    """Where runs keep what must survive them (XDG Base Directory Specification)."""
-    return Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state").resolve() / "swoosh" / "chaos"
+def leftovers_folder() -> Path:
+    """Return the folder in which runs keep what must survive them."""
+    return state_folder("chaos")
 
 
 def recorded_cluster(endpoints: list[str]) -> str | None:
     """The id of a cluster with leftovers at one of these endpoints. Its nodes may all be down, and cannot be asked."""
-    found = map(_read, sorted(state_folder().glob("*.json")))
+    found = map(_read, sorted(leftovers_folder().glob("*.json")))
     return next((left.cluster_id for left in found if set(left.endpoints) & set(endpoints)), None)
 
 
 def unrepaired() -> list[Leftovers]:
     """What runs have left that no longer run."""
-    return [_read(path) for path in sorted(state_folder().glob("*.json")) if not is_held(path.with_suffix(".lock"))]
+    return [_read(path) for path in sorted(leftovers_folder().glob("*.json")) if not is_held(path.with_suffix(".lock"))]
 
 
 def _read(path: Path) -> Leftovers:

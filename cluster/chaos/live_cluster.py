@@ -7,7 +7,6 @@ are in the cluster's directory. ``close`` ends all processes. The caller decides
 from __future__ import annotations
 
 import asyncio
-import json
 import signal
 import subprocess
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -15,8 +14,9 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
+from cluster.agents.local.node_list import SUMMARY, NodeList, serve_command
 from cluster.chaos.nodes import Nodes
-from cluster.chaos.programs import SWOOSH, Program, Trouble, free_base_port, ordered, swoosh
+from cluster.chaos.programs import Program, Trouble, free_base_port, ordered, swoosh
 from cluster.cli.keys import RECIPIENTS
 from cluster.cli.keys import replace as replace_file
 from cluster.security import secret_files
@@ -31,18 +31,18 @@ class LiveCluster(Nodes):
     def __init__(self, directory: Path) -> None:
         """Use a cluster that ``swoosh init`` made in ``directory``. Starts nothing."""
         self.directory = directory
-        document = json.loads((directory / "cluster.json").read_text())
-        super().__init__(document["cluster_id"], {node["id"]: node["http"] for node in document["nodes"]})
+        listed = NodeList.read(directory / SUMMARY)
+        super().__init__(listed.cluster_id, {node.id: node.http for node in listed.nodes})
         self.keys = directory / "keys"
         self.commands: dict[str, list[str]] = {node: [] for node in self.nodes}
         """A command prefix for each node, used when it starts."""
         self.environment: dict[str, dict[str, str]] = {node: {} for node in self.nodes}
         """Environment variables of each node, used whenever it starts."""
-        self.apart = True
+        self.apart, self.has_watchdog = True, False
         """As for a `Program`."""
         self.cwd: Path | None = None
         """Where the nodes run. Python prefers modules in that folder to those that are installed."""
-        self._configs = {node["id"]: directory / node["config"] for node in document["nodes"]}
+        self._configs = {node.id: node.config for node in listed.nodes}
         self._running: dict[str, Program] = {}
 
     @classmethod
@@ -77,8 +77,7 @@ class LiveCluster(Nodes):
 
     def home(self, node: str) -> Path:
         """The directory with all files of a node."""
-        config: Path = self._configs[node]
-        return config.parent
+        return self._configs[node].parent
 
     def configure(self, section: str) -> None:
         """Add a section to the configuration of every node, for good: its disk may lose power."""
@@ -93,9 +92,15 @@ class LiveCluster(Nodes):
     def start(self, *nodes: str, environment: Mapping[str, str] | None = None, options: Sequence[str] = ()) -> None:
         """Start these nodes, or all, with extra variables and options. They may not be ready yet when this returns."""
         for node in nodes or self.nodes:
-            command = [*self.commands[node], *SWOOSH, "serve", "--config", self._configs[node], *options]
-            variables = self.environment[node]
-            self._running[node] = Program(self.log(node), *command, cwd=self.cwd, variables=variables, apart=self.apart)
+            command = [*self.commands[node], *serve_command(self._configs[node]), *options]
+            self._running[node] = Program(
+                self.log(node),
+                *command,
+                cwd=self.cwd,
+                variables=self.environment[node],
+                apart=self.apart,
+                has_watchdog=self.has_watchdog,
+            )
             self._running[node].start(**(environment or {}))
 
     swoosh = staticmethod(swoosh)

@@ -5,14 +5,11 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from dataclasses import replace
 from typing import Any, TypeVar, overload
 
 from cluster.chaos.programs import Trouble
-from cluster.cli.inspect import Report, Survey, survey
-
-ASK_SECONDS = 0.2
-ASKED_WITHIN_SECONDS = 2.0
+from cluster.cli.inspect import Report, Survey
+from cluster.cli.node_survey import ANSWER_SECONDS, ASK_SECONDS, common_leader, survey_of
 
 T = TypeVar("T")
 
@@ -43,11 +40,9 @@ class Nodes:
         """The end of every log that can be read from here, for the text of a failure."""
         return ""
 
-    async def survey(self, project: str = "default", *, within: float = ASKED_WITHIN_SECONDS) -> Survey:
-        """The current status report of every node. While one is down, a node of another cluster may have its port."""
-        found = await survey(self.endpoints, within, project)
-        ours = {node: report for node, report in found.reports.items() if report["cluster_id"] == self.cluster_id}
-        return replace(found, reports=ours)
+    async def survey(self, project: str = "default", *, within: float = ANSWER_SECONDS) -> Survey:
+        """Ask every node for its current status report."""
+        return await survey_of(self.cluster_id, self.endpoints, within, project)
 
     async def report(self, node: str) -> Report:
         """The status report of one node. A busy one may need several attempts."""
@@ -61,12 +56,7 @@ class Nodes:
         """Wait until every running node serves and follows the same running leader. Returns the leader."""
 
         async def settled() -> str | None:
-            found = await self.survey()
-            reports = [found.reports.get(node) for node in self.running]
-            leaders = {report["consensus"]["leader"] for report in reports if report and not report["missing"]}
-            all_serve = all(report and not report["missing"] for report in reports)
-            leader: str | None = leaders.pop() if all_serve and len(leaders) == 1 else None
-            return leader if leader in self.running else None
+            return common_leader(await self.survey(), self.running)
 
         return await self.wait_for("every running node to be ready", settled, timeout)
 

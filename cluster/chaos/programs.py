@@ -8,17 +8,17 @@ import re
 import signal
 import socket
 import subprocess
-import sys
 import time
 from collections.abc import Mapping, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import ExitStack, nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
 from cluster.agents.workspace.ports import FIRST as FIRST_WORKSPACE_PORT
 from cluster.cli.init import PEER_PORT_OFFSET
+from cluster.runtime.process import SWOOSH as SWOOSH  # noqa: PLC0414  (exported again)
+from cluster.runtime.watchdog import killing
 
-SWOOSH = (sys.executable, "-m", "cluster")
 COMMAND_SECONDS = 180.0
 """How long a command may take. A snapshot may have to wait for a minute, and then for its check."""
 LOOPBACK = "127.0.0.1"
@@ -67,7 +67,8 @@ class Program:
     """A command in a terminal of its own. Without a ``log`` it writes to ours. It listens on ``ports``, if any.
 
     Linux shares the processors equally among terminals, whatever the priorities in them. So one that is not ``apart``
-    stays in ours, where its background work gives way to the other programs.
+    stays in ours, where its background work gives way to the other programs. One that ``has_watchdog`` is killed if
+    this process dies.
     """
 
     def __init__(
@@ -79,10 +80,12 @@ class Program:
         cwd: Path | None = None,
         variables: Mapping[str, str] | None = None,
         apart: bool = True,
+        has_watchdog: bool = False,
     ) -> None:
         self.log, self.command = log, [str(word) for word in command]
         self._addresses = [(host, port) for port in ports]
         self._cwd, self._variables, self._apart = cwd, variables or {}, apart
+        self._has_watchdog, self._watching = has_watchdog, ExitStack()
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self, **variables: str) -> None:
@@ -92,11 +95,14 @@ class Program:
             Trouble: it does not.
         """
         told = os.environ | self._variables | variables
+        watchdog = self._watching.enter_context(killing()) if self._has_watchdog else None
         with self.log.open("ab") if self.log else nullcontext() as log:
             self._process = subprocess.Popen(
                 self.command, cwd=self._cwd, env=told, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                 start_new_session=self._apart, process_group=None if self._apart else 0,
             )  # fmt: skip
+        if watchdog:
+            watchdog.watch(self._process.pid)
         deadline = time.monotonic() + START_SECONDS
         while not all(map(answers, self._addresses)):
             if self.exit_code is not None or time.monotonic() > deadline:
@@ -131,7 +137,9 @@ class Program:
     def wait(self, seconds: float = END_SECONDS) -> int:
         """Wait until it ends by itself, and return its exit code."""
         assert self._process is not None, "it was never started"
-        return self._process.wait(seconds)
+        code = self._process.wait(seconds)
+        self._watching.close()
+        return code
 
     def interrupt(self) -> int:
         """Press Ctrl-C in its terminal, and return its exit code."""
@@ -152,6 +160,7 @@ class Program:
             with suppress(ProcessLookupError):
                 os.killpg(self._process.pid, signal.SIGKILL)
             self._process.wait()
+        self._watching.close()
 
     def until_said(self, pattern: str, seconds: float = 90.0) -> None:
         """Wait until its log has this.

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from cluster.agents.local.node_list import SUMMARY, NodeList
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.programs import LOOPBACK
 from cluster.network.closing import close_port
@@ -28,8 +28,8 @@ def replace_addresses(path: Path, addresses: dict[str, str]) -> None:
 
 def addresses_of(directory: Path) -> dict[str, tuple[str, str]]:
     """{node: (http, peer)} as ``host:port``."""
-    document = json.loads((directory / "cluster.json").read_text("utf-8"))
-    return {node["id"]: (node["http"].removeprefix("http://"), node["peer"]) for node in document["nodes"]}
+    nodes = NodeList.read(directory / SUMMARY).nodes
+    return {node.id: (node.http.removeprefix("http://"), node.peer) for node in nodes}
 
 
 class Proxies:

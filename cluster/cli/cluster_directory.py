@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster import config
+from cluster.agents.local.node_list import SUMMARY
 from cluster.cli.init import CERTIFICATE_LIFE, CLOCK_SLACK, PEER_PORT_OFFSET, summary, write_secrets
 from cluster.cli.keys import RECIPIENTS, replace
 from cluster.config import Address, Misconfigured, format_address
@@ -34,7 +35,7 @@ from swoosh import text as text_file
 from swoosh.client import Key
 from swoosh.state import Members
 
-CONFIG, SUMMARY = "swoosh.toml", "cluster.json"
+CONFIG = "swoosh.toml"
 NEXT_AUTHORITY = "ca-next.pem"
 """The certificate and key of the next authority, while `swoosh certs replace-authority` is not finished."""
 _OWN_PATHS = ("key", "identity", "data", "snapshots")

@@ -36,6 +36,7 @@ import msgspec
 from click.core import ParameterSource
 
 from cluster import config
+from cluster.agents.local.node_list import SUMMARY
 from cluster.cli.shared import FILE, FOLDER, fail, in_one_line, output_option, run, say, show
 from cluster.config import Address, Config
 from cluster.http.peer_app import LOG
@@ -302,7 +303,7 @@ def _create(directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source:
             "cluster_hash": origin.cluster_hash,
             "known": earlier.known,
         }
-    _write(directory / "cluster.json", canonical.encode(cluster))
+    _write(directory / SUMMARY, canonical.encode(cluster))
     sync_tree(directory)
     return cluster
 
@@ -372,6 +373,13 @@ def development_license(provider: Key, cluster_id: str, now_ms: int, life_ms: in
         "provider": provider.principal,
     }
     return provider.sign_fact(fact, cluster_id)
+
+
+def renew_license(directory: Path, cluster_id: str, clock: Clock) -> None:
+    """Give the cluster in a directory that ``create`` made a fresh development license."""
+    provider = Key.load(directory / "keys" / "provider.pem")
+    license = development_license(provider, cluster_id, clock.wall_us() // 1000)
+    (directory / "license.json").write_bytes(canonical.encode(license))
 
 
 def _write_nodes(directory: Path, cluster_id: str, plan: Plan, node_keys: Mapping[str, Key], clock: Clock) -> None:

@@ -11,15 +11,14 @@ from collections.abc import Callable
 from pathlib import Path
 
 from cluster.agents.home import Home
-from cluster.agents.local.nodes import NodeFailed
+from cluster.agents.local.supervisor import ServiceFailed
 from cluster.agents.local.temporary_nodes import serve_commands
-from cluster.cli.init import Plan, create, development_license, window_settings
+from cluster.cli.init import Plan, create, renew_license, window_settings
 from cluster.config import packaged_chart
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import until_stopped
 from cluster.runtime.randomness import SystemEntropy
-from swoosh import canonical
-from swoosh.client import Board, Client, Key
+from swoosh.client import Board, Client
 
 PEOPLE = {"person": ("admin", "operator", "policy", "proposer:*"), "provider": ("provider:*",)}
 """The keys of a cluster that `swoosh up` makes: the user's, and the one that signs its license."""
@@ -37,9 +36,7 @@ class LocalServer:
         return folder / "keys" / "person.pem"
 
     def renew_license(self, folder: Path, cluster_id: str) -> None:
-        provider = Key.load(folder / "keys" / "provider.pem")
-        license = development_license(provider, cluster_id, SystemClock().wall_us() // 1000)
-        (folder / "license.json").write_bytes(canonical.encode(license))
+        renew_license(folder, cluster_id, SystemClock())
 
     def chart(self) -> tuple[str, str]:
         chart = packaged_chart()
@@ -56,7 +53,7 @@ def main(top: str, folder: str, lock: str) -> None:
     home = Home(Path(top), Path(folder))
     try:
         asyncio.run(until_stopped(serve_commands(home, int(lock), LocalServer(), SystemClock())))
-    except (NodeFailed, OSError, ValueError) as error:
+    except (ServiceFailed, OSError, ValueError) as error:
         sys.exit(str(error))
 
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.agents.home import Home, Membership
-from cluster.agents.local import nodes
+from cluster.agents.local import node_list, nodes, supervisor
 from cluster.agents.local.delivery import Deliverer
 from cluster.agents.local.files import listen_file
 from cluster.agents.local.forge_use import ForgeOptions, ForgeUse
@@ -32,22 +32,24 @@ def test_workers_and_reviewers_with_the_same_command_share_a_launcher(tmp_path, 
         assert len({team.launcher for team in teams}) == launchers
 
 
-def local_nodes(tmp_path, monkeypatch, program, said):
+def local_nodes(tmp_path, monkeypatch, program, said, **how):
     """One node, which runs this shell script."""
     node = {"id": "node-1", "http": "http://localhost:1", "peer": "localhost:2", "config": "node.toml"}
     (tmp_path / "cluster.json").write_text(json.dumps({"cluster_id": "c", "nodes": [node]}))
     script(tmp_path / "python", program)
-    monkeypatch.setattr(nodes, "sys", SimpleNamespace(executable=str(tmp_path / "python")))
-    monkeypatch.setattr(nodes, "PAUSE_SECONDS", 0.01)
-    return nodes.LocalNodes(tmp_path / "cluster.json", SystemClock(), said.append)
+    monkeypatch.setattr(node_list, "SWOOSH", [str(tmp_path / "python")])
+    restarts = supervisor.Restarts(pause_seconds=0.01, **how)
+    return nodes.LocalNodes(tmp_path / "cluster.json", SystemClock(), said.append, restarts=restarts)
 
 
 async def test_a_node_on_a_full_disk_waits_for_room(tmp_path, monkeypatch):
     room, started, said, looks = tmp_path / "room", tmp_path / "started", [], []
-    monkeypatch.setattr(nodes, "shortage", lambda _: looks.append(1) or (None if room.exists() else "the disk is full"))
+    monkeypatch.setattr(
+        supervisor, "shortage", lambda _: looks.append(1) or (None if room.exists() else "the disk is full")
+    )
     local = local_nodes(tmp_path, monkeypatch, f"test -e {room} || exit 74; touch {started}; exec sleep 600", said)
     running = asyncio.ensure_future(local.run())
-    await until(lambda: len(looks) > nodes.QUICK_ENDS_MAX or running.done())
+    await until(lambda: len(looks) > supervisor.QUICK_ENDS_MAX or running.done())
     assert [each.kind for each in local.notices.values()] == ["machine"]
     room.touch()
     await until(lambda: started.exists() or running.done())
@@ -58,24 +60,34 @@ async def test_a_node_on_a_full_disk_waits_for_room(tmp_path, monkeypatch):
 
 async def test_a_node_that_ends_with_an_error_says_why_at_once(tmp_path, monkeypatch):
     said = []
-    with pytest.raises(nodes.NodeFailed):
+    with pytest.raises(supervisor.ServiceFailed):
         await local_nodes(tmp_path, monkeypatch, "echo cannot listen; exit 69", said).run()
     assert said[0] == f"node-1 ended with code 69 and starts again: cannot listen (its log: {tmp_path}/node-1.log)"
 
 
 async def test_a_node_gets_no_token_of_a_forge(tmp_path, monkeypatch):
     monkeypatch.setenv("GH_TOKEN", "sesame")
-    with pytest.raises(nodes.NodeFailed, match="ended 3 times with code 1: the token is unset"):
+    with pytest.raises(supervisor.ServiceFailed, match="ended 3 times with code 1: the token is unset"):
         await local_nodes(tmp_path, monkeypatch, 'echo "the token is ${GH_TOKEN-unset}"; exit 1', []).run()
 
 
 async def test_a_node_that_ends_only_now_and_then_is_always_started_again(tmp_path, monkeypatch):
-    monkeypatch.setattr(nodes, "QUICK_SECONDS", 0)
+    monkeypatch.setattr(supervisor, "QUICK_SECONDS", 0)
     said = []
     running = asyncio.ensure_future(local_nodes(tmp_path, monkeypatch, "exit 1", said).run())
-    await until(lambda: len(said) > nodes.QUICK_ENDS_MAX or running.done())
+    await until(lambda: len(said) > supervisor.QUICK_ENDS_MAX or running.done())
     await end_all([running])
     assert running.cancelled()
+
+
+@pytest.mark.parametrize("program", ["kill -KILL $$", "kill -TERM $$", "exit 0"])
+async def test_a_node_that_the_user_kills_again_and_again_is_always_started_again(tmp_path, monkeypatch, program):
+    said = []
+    running = asyncio.ensure_future(local_nodes(tmp_path, monkeypatch, program, said, expects_kills=True).run())
+    await until(lambda: len(said) > supervisor.QUICK_ENDS_MAX or running.done())
+    await end_all([running])
+    assert running.cancelled() and set(said) == {"node-1 was killed, and starts again in 0.01 s."}
+    assert not supervisor.pid_file(tmp_path, "node-1").exists()
 
 
 def test_after_a_move_invitations_name_the_servers(tmp_path, monkeypatch):

@@ -9,13 +9,14 @@ import zipfile
 from contextlib import suppress
 from pathlib import Path
 
+import psutil
 import pytest
 
 from chaos.live import LiveCluster, Program
 from cluster.chaos.command_faults import run
 from cluster.chaos.leftovers import Command
 from cluster.chaos.nodes import Nodes
-from cluster.runtime.system import processes, variable_of
+from tests.helpers.scripts import until
 
 pytestmark = pytest.mark.timeout(400)
 
@@ -84,7 +85,8 @@ def ends(program, code):
 
 
 def throwaway_nodes(folder):
-    return [each for each in processes() if (variable_of(each.pid, "CHAOS_THROWAWAY") or "").startswith(str(folder))]
+    commands = (" ".join(each.info["cmdline"] or ()) for each in psutil.process_iter(["cmdline"]))
+    return [command for command in commands if f"serve --config {folder}" in command]
 
 
 async def phases(cluster):
@@ -94,12 +96,14 @@ async def phases(cluster):
 
 
 @pytest.mark.extended
-def test_a_throwaway_cluster_holds_and_that_of_a_killed_run_is_removed(chaos, tmp_path):
+async def test_a_throwaway_cluster_holds_and_that_of_a_killed_run_is_removed(chaos, tmp_path):
     (tmp_path / "cluster.py").write_text("raise ImportError('this belongs to the user')")
     killed = chaos("{do: pause, after: 0, for: 300}")
     killed.until_said("pause node")
-    killed.end(signal.SIGKILL)
     assert len(throwaway_nodes(tmp_path)) >= 3
+    killed.end(signal.SIGKILL)
+    await until(lambda: not throwaway_nodes(tmp_path))
+    assert list(tmp_path.glob("state/swoosh/chaos/*"))
     said = ends(
         chaos("{do: kill, to: leader, after: 1, for: 1}, {do: isolate, to: leader, after: 1, for: 8}", "-o", "json"), 0
     )

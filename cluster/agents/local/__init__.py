@@ -1,1 +1,1 @@
-"""What `swoosh up` owns on this machine: the nodes, the project, and the agents that it starts."""
+"""What `swoosh up` and `swoosh dev` run on this machine: the nodes, the project, and the agents."""

@@ -15,7 +15,8 @@ from msgspec.structs import replace
 from cluster.agents.connecting import is_stopped
 from cluster.agents.copies import original_of, record_identity, refuse_copy
 from cluster.agents.home import Home, Membership
-from cluster.agents.local.node_ports import SUMMARY, choose_base_port, ports_of, reserve, taken, write_ports
+from cluster.agents.local.node_list import SUMMARY, NodeList
+from cluster.agents.local.node_ports import choose_base_port, ports_of, reserve, taken, write_ports
 from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.pinned_key import keeping_pin, tls_variables
 from cluster.agents.local.project import address_of, create_project
@@ -185,7 +186,7 @@ def own_nodes(
         shutil.rmtree(folder, ignore_errors=True)  # what an interrupted first start has left
         size = wanted.nodes or 1
         key = server.create(folder, choose_base_port(home, wanted.port, size, server), size)
-        endpoints = LocalNodes(folder / SUMMARY, clock, say).endpoints
+        endpoints = NodeList.read(folder / SUMMARY).endpoints
         home.join(Membership(endpoints, _project_name(home.top.name)), Key.load(key))
     if not folder.exists():
         refuse_copy(home)

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from cluster.agents.home import Home
 from cluster.agents.local import records
 from cluster.agents.local.files import log_file
-from cluster.agents.local.nodes import LOG_BYTES_MAX
+from cluster.agents.local.supervisor import LOG_BYTES_MAX
 from cluster.agents.policy.news import news
 from cluster.agents.policy.notices import Notice
 from cluster.agents.policy.report import RunRecord, RunState

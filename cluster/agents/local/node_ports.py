@@ -1,4 +1,4 @@
-"""Chooses the ports of a repository's own nodes, and writes them into the nodes' files.
+"""Chooses the ports of the nodes that run on this machine, and writes them into the nodes' files.
 
 A list of ports has two for each node: the one for callers, and then the one for the other nodes.
 """
@@ -7,19 +7,18 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from cluster.agents.home import Home, cache_folder
+from cluster.agents.local.node_list import SUMMARY, NodeList
 from cluster.agents.local.server import Server
 from cluster.network.ports import is_taken
 from cluster.runtime.durable import new_file
 from swoosh import canonical
 
 FIRST_PORT, PORTS_APART, LAST_PORT = 8100, 10, 9100
-SUMMARY = "cluster.json"
-"""The file that lists the nodes, with their addresses and configuration files."""
 
 
 def choose_base_port(home: Home, wanted: int | None, nodes: int, server: Server, avoid: Collection[int] = ()) -> int:
@@ -29,10 +28,25 @@ def choose_base_port(home: Home, wanted: int | None, nodes: int, server: Server,
     Raises:
         OSError: none is free.
     """
+
+    def is_ours(base_port: int) -> bool:
+        return {*server.ports(base_port, nodes)}.isdisjoint(avoid) and reserve(home, base_port)
+
+    return free_base_port(wanted, nodes, server, is_ours)
+
+
+def free_base_port(
+    wanted: int | None, nodes: int, server: Server, may_use: Callable[[int], bool] = lambda _: True
+) -> int:
+    """Return the port before the ``wanted`` one, or else the first of the usual base ports that the caller ``may_use``.
+
+    Raises:
+        OSError: a program listens on one of the cluster's ports.
+    """
     used: list[int] = []
     for base_port in [wanted - 1] if wanted else range(FIRST_PORT, LAST_PORT, PORTS_APART):
-        used = taken(ports := server.ports(base_port, nodes))
-        if not used and (wanted or ({*ports}.isdisjoint(avoid) and reserve(home, base_port))):
+        used = taken(server.ports(base_port, nodes))
+        if not used and (wanted or may_use(base_port)):
             return base_port
     why = f"another program uses port {used[0]}" if used else "other repositories have all usual ports"
     raise OSError(f"{why}; choose another one with --port. Each node also needs the port that is 100 higher")
@@ -59,8 +73,8 @@ def reserve(home: Home, base_port: int) -> bool:
 
 def ports_of(folder: Path) -> list[int]:
     """The ports of the nodes in this folder."""
-    nodes = json.loads((folder / SUMMARY).read_bytes())["nodes"]
-    return [int(node[way].rpartition(":")[2]) for node in nodes for way in ("http", "peer")]
+    nodes = NodeList.read(folder / SUMMARY).nodes
+    return [int(address.rpartition(":")[2]) for node in nodes for address in (node.http, node.peer)]
 
 
 def write_ports(folder: Path, ports: Sequence[int], prefix: str = "") -> Path:

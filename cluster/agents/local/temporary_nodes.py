@@ -24,6 +24,7 @@ from cluster.agents.local.files import commands_lock, listen_file
 from cluster.agents.local.node_ports import ports_of, write_ports
 from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.server import Server
+from cluster.agents.local.supervisor import Restarts
 from cluster.agents.names import is_shared
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import end_in_order
@@ -33,13 +34,13 @@ async def serve_commands(home: Home, lock: int, server: Server, clock: Clock) ->
     """Run the nodes for as long as commands need them. ``lock`` is the descriptor that holds ``home.temporary_lock``.
 
     Raises:
-        NodeFailed, OSError, ValueError: they cannot run; the text says why.
+        ServiceFailed, OSError, ValueError: they cannot run; the text says why.
     """
     if not _are_needed(home):
         return
     summary = write_ports(home.nodes_folder, _free_ports(len(ports_of(home.nodes_folder))), "temporary-")
     listen = ip_address("127.0.0.1") if listen_file(home).exists() else None  # so that reads still need a token
-    nodes = LocalNodes(summary, clock, lambda _: None, listen=listen, waits_for_room=False)
+    nodes = LocalNodes(summary, clock, lambda _: None, listen=listen, restarts=Restarts(waits_for_room=False))
     server.renew_license(home.nodes_folder, nodes.cluster_id)
     os.write(lock, " ".join(nodes.endpoints).encode())
     try:

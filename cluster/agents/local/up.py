@@ -27,13 +27,14 @@ from cluster.agents.local.forge_use import ForgeOptions, ForgeUse
 from cluster.agents.local.greeting import greeting
 from cluster.agents.local.membership import START_SECONDS, Join, OwnCluster, join, own_nodes, rights_of
 from cluster.agents.local.monitor import Display, Log, Monitor
-from cluster.agents.local.nodes import LocalNodes, NodeFailed
+from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.plan_checkout import PlanCheckout
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.local.records import last_base, load, report_on
 from cluster.agents.local.remote import wait_for_remote, why_away
 from cluster.agents.local.server import Server
 from cluster.agents.local.sharing import share_branches
+from cluster.agents.local.supervisor import ServiceFailed
 from cluster.agents.local.teams import Agents
 from cluster.agents.local.trial import Confirm, Trials, TriedRules, first_commit, missing_commit
 from cluster.agents.local.unseen import UnseenFiles, start_folder, subfolder_warning
@@ -66,7 +67,7 @@ from swoosh.client import Board, Client, ClientError, Policy
 from swoosh.state import TaskRules
 
 LOOK_SECONDS = 1.0
-EXPECTED_ERRORS = (RepositoryError, NodeFailed, OSError, ValueError)
+EXPECTED_ERRORS = (RepositoryError, ServiceFailed, OSError, ValueError)
 """Their text tells the user what to do."""
 
 

@@ -1,0 +1,56 @@
+"""Folders for clusters that exist only during one command, such as `swoosh dev` or `swoosh chaos`.
+
+A command locks its folder. If it is killed, the lock ends with it, and the next command removes the folder.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from cluster.agents.names import hold, wait_for_lock
+
+_PREFIX, _LOCK, _NODES = "throwaway-", "lock", "nodes"
+
+
+def state_folder(command: str) -> Path:
+    """Return the folder for what a command may leave behind when it is killed (XDG Base Directory Specification)."""
+    return Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state").resolve() / "swoosh" / command
+
+
+@contextmanager
+def throwaway_folder(parent: Path) -> Iterator[Path]:
+    """Give a path for a new cluster, in a folder that only this user can read and that is removed after the block.
+
+    Raises:
+        OSError: the folder cannot be made.
+    """
+    parent.mkdir(parents=True, exist_ok=True)
+    folder = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=parent))
+    lock = wait_for_lock(folder / _LOCK)
+    try:
+        yield folder / _NODES
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
+        os.close(lock)
+
+
+def remove_abandoned(parent: Path) -> int:
+    """Remove the folders of commands that were killed, and return their number."""
+    removed = 0
+    for nodes in list(parent.glob(f"{_PREFIX}*/{_NODES}")):  # a folder without it may not be locked yet
+        if (lock := hold(nodes.parent / _LOCK)) is not None:
+            shutil.rmtree(nodes.parent, ignore_errors=True)
+            os.close(lock)
+            removed += 1
+    return removed
+
+
+def drop_swoosh_variables() -> None:
+    """Keep all SWOOSH_* variables from child processes. They may name the store and outside systems of a real node."""
+    for name in [name for name in os.environ if name.startswith("SWOOSH_")]:
+        del os.environ[name]
