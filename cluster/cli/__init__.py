@@ -64,6 +64,7 @@ _GROUPS = {
         "scan": "policy",
     },
     "Run a cluster": {
+        "dev": "dev",
         "init": "init",
         "move": "move",
         "serve": "serve",
@@ -98,7 +99,7 @@ _GROUPS = {
 """{what for: {command: the module, relative to this package, that defines it under the same name, with _ for -}}."""
 _COMMON = {
     *("up", "plan", "open", "report", "take", "stop", "tasks", "task", "review", "pause", "resume", "usage"),
-    *("agent", "mcp", "invite", "join", "doctor", "init", "serve", "status"),
+    *("agent", "mcp", "invite", "join", "doctor", "dev", "init", "serve", "status"),
 }
 """What `--help` lists, besides the commands of plugins. `--help-all` lists the others too."""
 _LISTS_ALL = "swoosh.help_all"

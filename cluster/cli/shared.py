@@ -30,6 +30,7 @@ from cluster.agents.copies import IsACopy, refuse_copy
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import RepositoryError
 from cluster.cli import known_clusters
+from cluster.cli.known_clusters import DEFAULT_ENDPOINT
 from cluster.cli.own_nodes import NodesOnDemand, StartingTransport
 from cluster.network.ports import is_unserved
 from cluster.runtime import exits
@@ -47,7 +48,6 @@ from swoosh.proposal import DEFAULT_PROJECT
 if TYPE_CHECKING:
     from swoosh.chart import Chart
 
-DEFAULT_ENDPOINT = "http://127.0.0.1:8101"
 COMPLETION_SECONDS = 2.0
 START_SECONDS, START_PAUSE_SECONDS = 30.0, 0.1
 """How much longer a command waits for nodes that must start first, and how often it asks them."""
@@ -388,7 +388,7 @@ def key_option(what: str, *, required: bool = True, known: bool = True) -> Calla
         "--key",
         type=FILE,
         callback=functools.partial(_load_key, required=required),
-        help=f"{what} (Ed25519, PKCS #8 PEM)." + " Default: that of --cluster or of the repository." * known,
+        help=f"{what} (Ed25519, PKCS #8 PEM)." + " Default: that of --cluster, the repository or `swoosh dev`." * known,
         shell_complete=_complete_key,
     )
 
@@ -402,8 +402,7 @@ def _complete_key(_: click.Context, __: click.Parameter, incomplete: str) -> lis
 
 
 def _load_key(ctx: click.Context, parameter: click.Parameter, value: Path | None, *, required: bool) -> Key | None:
-    known = known_clusters.of(ctx).key
-    value = ctx.meta[KEY_FILE] = value or (Path(known) if known else None)
+    value = ctx.meta[KEY_FILE] = value or known_clusters.key_file(ctx)
     if value is None and required:
         raise click.MissingParameter(ctx=ctx, param=parameter)
     try:

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import socket
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from http import HTTPStatus
 from typing import Any, NamedTuple
@@ -23,9 +22,10 @@ import aiohttp
 import click
 from aiohttp import web
 
+from cluster.agents.local import dev_record
 from cluster.runtime.backoff import Backoff
 from cluster.runtime.clock import Clock, SystemClock
-from cluster.standins.serving import serve
+from cluster.standins.serving import listen_on, serve
 from swoosh.client.retry import asked_for
 from swoosh.client.transport import heard
 
@@ -373,15 +373,14 @@ def named(agent_id: str, count: int) -> dict[str, str]:
 
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]},
-    epilog="Example: swoosh simulate agent --whoosh http://127.0.0.1:8101 --count 3",
+    epilog="Example: swoosh simulate agent --count 3",
 )
 @click.option(
     "--whoosh",
     envvar="WHOOSH_API_BASE_URL",
-    required=True,
     show_envvar=True,
     metavar="URL",
-    help="The base URL of the coordinator: WHOOSH, or a SWOOSH node.",
+    help="The base URL of the coordinator: WHOOSH, or a SWOOSH node. Default: the running `swoosh dev`.",
 )
 @click.option("--token", envvar="WHOOSH_API_TOKEN", default="", show_envvar=True, help="Bearer token.")
 @click.option("--id", "agent_id", default="agent", show_default=True, help="With --count, the prefix of each id.")
@@ -410,7 +409,7 @@ def named(agent_id: str, count: int) -> dict[str, str]:
 )
 @click.option("--work", type=SECONDS, default=Habits().work, show_default=True, help="Duration of a task.")
 def main(
-    whoosh: str,
+    whoosh: str | None,
     token: str,
     agent_id: str,
     count: int,
@@ -424,16 +423,14 @@ def main(
     """Run simulated agents that use WHOOSH's API.
 
     They register with the coordinator, claim council roles, and do tasks. Times are in seconds. The nodes need
-    permission to connect to them: [whoosh] agents = ["127.0.0.1:9100"].
+    permission to connect to them, which those of `swoosh dev` have: [whoosh] agents = ["127.0.0.1:9100"].
     """
+    coordinator = Coordinator(whoosh or _dev_endpoint(), token)
     host, port = _address(listen, reachable=not advertise)
-    listening = socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
+    listening = listen_on(host, port)
     seen_at = f"[{host}]" if ":" in host else host
     base_url = advertise.rstrip("/") or f"http://{seen_at}:{listening.getsockname()[1]}"
-    habits, coordinator = (
-        Habits(status_every=status_every, poll_every=poll_every, work=work),
-        Coordinator(whoosh, token),
-    )
+    habits = Habits(status_every=status_every, poll_every=poll_every, work=work)
     skills = [tuple(filter(None, each.split(","))) for each in capabilities] or [CAPABILITIES]
 
     async def made() -> web.Application:
@@ -444,6 +441,12 @@ def main(
         return application(agents)
 
     serve(made(), listening, f"{count} at {base_url}")
+
+
+def _dev_endpoint() -> str:
+    if (dev := dev_record.running()) is None:
+        raise click.UsageError("name the coordinator with --whoosh or WHOOSH_API_BASE_URL, or start `swoosh dev`")
+    return dev.endpoints[0]
 
 
 def _address(text: str, *, reachable: bool) -> tuple[str, int]:

@@ -9,7 +9,6 @@ It must never protect a real license: anyone who can reach its port can change i
 
 from __future__ import annotations
 
-import socket
 from base64 import urlsafe_b64encode
 from hmac import compare_digest
 from pathlib import Path
@@ -26,7 +25,7 @@ from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security.node_key import NodeKey
 from cluster.security.secret_files import write_private
-from cluster.standins.serving import add_control, changed, serve
+from cluster.standins.serving import add_control, changed, listen_on, serve
 from swoosh import signing
 from swoosh.client import Key
 from swoosh.errors import UNREADABLE
@@ -156,7 +155,7 @@ def main(host: str, port: int, license_id: str, directory: Path) -> None:
     """
     clock = SystemClock()
     authority = Authority(_key(directory / "kaching.pem"), license_id, _secret(directory / "kaching.secret"), clock)
-    listening = socket.create_server((host, port))
+    listening = listen_on(host, port)
     url = f"http://{host}:{listening.getsockname()[1]}"
     named = {"url": url, "license_id": license_id, "secret": SEALED, "public_key": authority.public_key}
     section = "\n".join(["[kaching]", *(f'{name} = "{value}"' for name, value in named.items())])

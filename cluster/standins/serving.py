@@ -53,6 +53,14 @@ def add_control(app: web.Application, standin: StandIn[B]) -> None:
     app.router.add_patch("/control", patch_control)
 
 
+def listen_on(host: str, port: int) -> socket.socket:
+    """Open the stand-in's port, or end the command with the reason."""
+    try:
+        return socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
+    except OSError as error:
+        raise click.ClickException(f"cannot listen: {error.strerror}. Choose another port") from None
+
+
 def serve(app: web.Application | Awaitable[web.Application], listening: socket.socket, greeting: str) -> None:
     """Print the greeting, and serve until SIGTERM or SIGINT."""
 

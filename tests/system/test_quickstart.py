@@ -1,4 +1,6 @@
-"""Runs docs/quickstart.md exactly as written: every ```sh block, in order, in one shell.
+"""Runs docs/quickstart.md exactly as written: every ```sh block, in order.
+
+The first has a terminal of its own, which gets Ctrl-C before the last.
 
 A ```text block right behind one is what it showed. Each of its lines must come back, in whatever order. What varies
 from run to run is not compared: most numbers, hashes, which node it was; `…` is anything.
@@ -6,17 +8,15 @@ from run to run is not compared: most numbers, hashes, which node it was; `…` 
 
 from __future__ import annotations
 
-import os
 import re
-import signal
-import subprocess
-from contextlib import suppress
+from contextlib import ExitStack
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
-from chaos.live import free_base_port
+from chaos.live import Program, free_base_port
+from tests.helpers.dev import READY
 from tests.helpers.loopback import own_loopback, swoosh_in
 from tests.helpers.needs import needs
 
@@ -25,7 +25,6 @@ PAGE = ROOT / "docs" / "quickstart.md"
 BLOCK = re.compile(r"```(sh|text)\n(.*?)```", re.DOTALL)
 VARIES = re.compile(r"(faults left: \d|\d of \d|exit \d)|\s*…\s*|node-\d|\b[0-9a-f]{12,}\b|\d+|\s+")
 """The group in parentheses must match exactly."""
-END_OF_BLOCK = "\x1e"
 DEADLINE = 300.0
 
 
@@ -75,39 +74,38 @@ def test_the_page_shows_the_real_output_of_its_commands() -> None:
 @pytest.mark.timeout(DEADLINE + 60)
 def test_the_commands_of_the_page_work(tmp_path: Path) -> None:
     page = PAGE.read_text(encoding="utf-8")
+    variables = swoosh_in(tmp_path / "bin") | {"XDG_CONFIG_HOME": str(tmp_path / "config")}
     with own_loopback("quickstart") as network:
         if network is None:
             base = free_base_port(3)
-            page = page.replace("init my-cluster\n", f"init my-cluster --base-port {base}\n", 1)
+            page = page.replace("--data my-cluster\n", f"--data my-cluster --port {base + 1}\n", 1)
+            variables["SWOOSH_ENDPOINTS"] = " ".join(f"127.0.0.1:{base + number}" for number in (1, 2, 3))
             page = page.replace("127.0.0.1:810", f"127.0.0.1:{base // 10}")
         found = steps(page)
-        said = typed([step.typed for step in found], tmp_path, network or [])
+        said = typed([step.typed for step in found], tmp_path, network or [], variables)
     for step, output in zip(found, said, strict=True):
         lines = [line.strip() for line in output.splitlines()]
         missing = [line for line in step.shown if not any(pattern(line).fullmatch(real) for real in lines)]
         assert not missing, f"{step.typed}\nshows no line like {missing}, but:\n{output}"
 
 
-def typed(blocks: list[str], directory: Path, network: list[str]) -> list[str]:
-    """The output of each block, run one after the other in one shell."""
-    variables, home = swoosh_in(directory / "bin"), directory / "empty"
+def typed(blocks: list[str], directory: Path, network: list[str], variables: dict[str, str]) -> list[str]:
+    """The output of each block."""
+    home = directory / "empty"
     home.mkdir()
-    script = "".join(f"{block}\nprintf '{END_OF_BLOCK}'\n" for block in blocks)
-    shell = subprocess.Popen(
-        [*network, "sh", "-euc", script],
-        cwd=home,
-        env=variables,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        start_new_session=True,
-    )
-    try:
-        output, _ = shell.communicate(timeout=DEADLINE)
-    finally:
-        # The nodes it started are in its session, and outlive it where a command of the page fails.
-        with suppress(ProcessLookupError):
-            os.killpg(shell.pid, signal.SIGKILL)
-    logs = "".join(path.read_text()[-2_000:] for path in home.glob("*.log"))
-    assert shell.returncode == 0, f"ended with {shell.returncode}:\n{output}\n{logs}"
-    return output.split(END_OF_BLOCK)[:-1]
+    shells = [
+        Program(directory / f"{number}.log", *network, "sh", "-euc", block, cwd=home, variables=variables)
+        for number, block in enumerate([f"exec {blocks[0]}", *blocks[1:]])
+    ]
+    dev, *others = shells
+    with ExitStack() as stack:
+        for shell in shells:
+            stack.callback(shell.close)
+        dev.start()
+        dev.until_said(READY, DEADLINE)
+        for shell in others:
+            if shell is others[-1]:
+                assert dev.interrupt() == 0, dev.said()
+            shell.start()
+            assert shell.wait(DEADLINE) == 0, shell.said() + dev.said()
+    return [shell.said() for shell in shells]

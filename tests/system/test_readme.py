@@ -16,9 +16,10 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import Program, free_base_port
+from chaos.live import Program
 from tests.docs.pages import blocks
 from tests.helpers import scripted_claude
+from tests.helpers.dev import READY, assert_pasted_lines_worked, lines_to_paste
 from tests.helpers.gits import Repository
 from tests.helpers.loopback import own_loopback
 from tests.helpers.needs import needs
@@ -66,8 +67,6 @@ def terminal(home: Path) -> Iterator[Terminal]:
     with own_loopback("readme") as network, ExitStack() as terminals:
 
         def typed(commands: str) -> Program:
-            if network is None:
-                commands = re.sub(r"\b830(?=\d\b)", str(free_base_port(3) // 10), commands)
             log = home / f"terminal-{len(list(home.glob('terminal-*')))}"
             shell = Program(log, *(network or []), "sh", "-euc", commands, cwd=home)
             shell.start()
@@ -96,6 +95,7 @@ def install_from_a_wheel(folder: Path) -> None:
 
 
 @needs("make")
+@needs("curl")
 @pytest.mark.timeout(4 * DEADLINE)
 @pytest.mark.parametrize(
     "install",
@@ -125,6 +125,6 @@ def test_the_commands_lead_to_merged_work_and_a_cluster(
     )
     assert (repository.path / f"{TASK}.txt").read_text() == "Add a --version option\n"
 
-    said = output(terminal(CLUSTER))  # beside `swoosh up`, as a reader may do
-    assert re.search(r"^PROJECT_CREATED +yes ", said, re.MULTILINE), said
-    assert len(re.findall(r"^node-\d +(?:leader|follower) ", said, re.MULTILINE)) == 3, said
+    dev = terminal(CLUSTER)  # beside `swoosh up`, and with its lines pasted in that repository, as a reader may do
+    dev.until_said(READY, DEADLINE)
+    assert_pasted_lines_worked(output(terminal(f"cd ~/your-repository\n{lines_to_paste(dev.said())}")))

@@ -45,8 +45,13 @@ def open_in_browser(home: Home, url: str) -> bool:
     with new_file(path) as draft:
         draft.unlink(missing_ok=True)
         write_private(draft, _REDIRECT.format(url=html.escape(url)).encode())
+    return open_public_address(path.as_uri())
+
+
+def open_public_address(url: str) -> bool:
+    """Show an address that contains no secret in a browser. Returns False if there is none that can run the page."""
     os.environ.pop("TERM", None)  # with it, Python falls back to browsers for the terminal, which run no scripts
-    return webbrowser.open(path.as_uri(), new=2)
+    return not is_remote_shell() and webbrowser.open(url, new=2)
 
 
 def redirect_file(home: Home) -> Path:

@@ -1,0 +1,101 @@
+"""``swoosh dev``: a cluster for trying SWOOSH and for developing its callers, in one command.
+
+``dev_folder`` makes its files, ``dev_cluster`` runs it, and ``cluster.agents.local.dev_record`` lets commands find it.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from cluster.agents.local.dev_record import NAME
+from cluster.agents.local.supervisor import ServiceFailed
+from cluster.cli import dev_cluster
+from cluster.cli.dev_cluster import RESTARTS, DevCluster
+from cluster.cli.dev_folder import NODES
+from cluster.cli.init import PEER_PORT_OFFSET, PORT_MAX
+from cluster.cli.known_clusters import DEFAULT_ENDPOINT, is_default_taken
+from cluster.cli.shared import fail, run, say
+from cluster.runtime.clock import SystemClock
+from cluster.runtime.process import stop_signal
+from swoosh.text import legible
+
+_GREETING = """\
+SWOOSH is ready, with three nodes and the helper. Ctrl-C stops it.
+
+  Page       {first}/
+  Endpoints  {endpoints}
+  Data       {folder} ({fate})
+
+Every program on this machine may use WHOOSH's routes without a token.
+In another terminal, create a project with a signed step, read it on a route of WHOOSH, and kill the leader:
+
+  swoosh propose PROJECT_CREATED --project hello --inputs '{{"brief": "Say hello"}}' --idem-key hello --cluster {name}
+  curl -fs --retry 6 --retry-connrefused -w '\\n' {first}/api/v1/projects
+  swoosh dev --kill-leader
+
+Commands need `--cluster {name}` only where they would use another cluster.
+"""
+_WHERE_IT_WRITES = (
+    "`swoosh dev` must be able to write to ~/.config, and to ~/.local/state or the folder of --data. "
+    "XDG_CONFIG_HOME and XDG_STATE_HOME name other places"
+)
+
+
+@click.command(epilog="Example: swoosh dev --data my-cluster")
+@click.option(
+    "--data",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Keep the cluster in this folder, or start the one that is there. Default: throw it away at the end.",
+)
+@click.option(
+    "--port",
+    type=click.IntRange(1024, PORT_MAX - PEER_PORT_OFFSET - NODES + 1),
+    help="The port of node 1. The other two get the next ones, and each also needs the port that is 100 higher. "
+    "Default: 8101, or the next free ones.",
+)
+@click.option(
+    "--kill-leader",
+    is_flag=True,
+    help="Kill the leader of the running `swoosh dev` as soon as all its nodes are up, to watch a failover.",
+)
+def dev(data: Path | None, port: int | None, kill_leader: bool) -> None:
+    """Run three nodes and the helper on this machine, for trials and development.
+
+    WHOOSH's routes need no token, and councils need no reviews. A node that is killed starts again after a few seconds.
+    Other commands find this cluster and its key by themselves, unless they would use another one; `--cluster @dev`
+    always names it. See docs/quickstart.md.
+    """
+    if kill_leader and (data or port):
+        raise click.UsageError("--kill-leader finds the running cluster by itself; leave out --data and --port")
+    try:
+        if kill_leader:
+            leader = run(dev_cluster.kill_leader(SystemClock()))
+            click.echo(f"Killed the leader, {leader}. It starts again in {RESTARTS.pause_seconds:g} s.")
+        else:
+            run(_serve(data, port))
+    except OSError as error:
+        fail(f"{error.filename}: {error.strerror}. {_WHERE_IT_WRITES}" if error.filename else str(error))
+    except (ServiceFailed, ValueError) as error:
+        fail(str(error))
+
+
+async def _serve(data: Path | None, port: int | None) -> None:
+    stopped = stop_signal()
+    with dev_cluster.opened(data, port, SystemClock(), say) as cluster:
+        say("Starting three nodes. This takes a few seconds.")
+        await cluster.run(stopped, lambda: _greet(cluster, is_kept=data is not None))
+
+
+def _greet(cluster: DevCluster, *, is_kept: bool) -> None:
+    text = _GREETING.format(
+        first=cluster.endpoints[0],
+        endpoints=" ".join(cluster.endpoints),
+        folder=legible(str(cluster.folder)),
+        fate="kept" if is_kept else "thrown away at the end; --data FOLDER keeps it",
+        name=NAME,
+    )
+    click.echo(text)
+    if is_default_taken(cluster.endpoints):
+        say(f"Another program listens at {DEFAULT_ENDPOINT}, so commands need `--cluster {NAME}` for now.")

@@ -1,0 +1,150 @@
+"""`swoosh dev` with its real nodes and helper. test_readme.py also runs it, after a real installation."""
+
+import json
+import os
+import re
+import signal
+import socket
+import subprocess
+
+import aiohttp
+import psutil
+import pytest
+
+from chaos.live import Program, free_base_port
+from tests.helpers.dev import READY, assert_pasted_lines_worked, lines_to_paste
+from tests.helpers.gits import Repository
+from tests.helpers.loopback import swoosh_in
+from tests.helpers.needs import needs
+from tests.helpers.scripts import until
+
+pytestmark = [needs("curl"), pytest.mark.timeout(600)]
+
+
+class User:
+    """Somebody with an empty home folder, whose shell still has the variables of a real node."""
+
+    def __init__(self, folder, start):
+        self.home, self.port, self._start = folder / "home", free_base_port(3) + 1, start
+        self.home.mkdir()
+        self.url = f"http://127.0.0.1:{self.port}"
+        self.variables = swoosh_in(folder / "bin") | {
+            **{f"XDG_{name}_HOME": str(self.home / name.lower()) for name in ("CONFIG", "STATE", "CACHE")},
+            "SWOOSH_ENDPOINTS": "http://127.0.0.1:1",
+            "SWOOSH_WAL_DIR": str(self.home / "real-store"),
+        }
+        self._logs = (folder / f"terminal-{number}.log" for number in range(100))
+
+    def start(self, *words):
+        return self._start(Program(next(self._logs), "swoosh", *words, cwd=self.home, variables=self.variables))
+
+    def dev(self, *words):
+        program = self.start("dev", "--port", self.port, *words)
+        program.until_said(READY, 150)
+        return program
+
+    def type(self, script):
+        done = subprocess.run(
+            ["sh", "-ec", script], cwd=self.home, env=self.variables, text=True, capture_output=True, check=False
+        )
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def ask_for_council(self, repository, *roles):
+        roles = [{"role_name": role} for role in roles]
+        self.post("opportunities/council", council_id="atlas", repository=str(repository), core_roles=roles)
+
+    def post(self, route, **body):
+        """Repeat a request until it is taken: the node may be down, or the window closed."""
+        curl = "curl -fsS --retry 100 --retry-delay 1 --retry-all-errors -H 'Content-Type: application/json'"
+        return self.type(f"{curl} {self.url}/api/v1/{route} -d '{json.dumps(body)}'")
+
+    def files(self):
+        return [path for path in self.home.rglob("*") if path.is_file()]
+
+
+@pytest.fixture
+def user(tmp_path, start):
+    return User(tmp_path, start)
+
+
+def descendants(program):
+    return psutil.Process(program.pid).children(recursive=True)
+
+
+def has_ended(process):
+    try:
+        return process.status() == psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return True
+
+
+async def assert_other_origins_are_refused(url):
+    """Send what a browser sends for a page of another origin, and for one whose name was pointed at this machine."""
+    page, register = {"Origin": "https://page.example"}, f"{url}/api/v1/agents/register"
+    async with aiohttp.ClientSession(skip_auto_headers=["Content-Type"]) as http:
+
+        async def status(method, address, **headers):
+            async with http.request(method, address, headers=page | headers, data=b'{"agent_id": "page"}') as answer:
+                assert "Access-Control-Allow-Origin" not in answer.headers
+                return answer.status
+
+        assert await status("POST", register) == 415
+        assert await status("POST", register, **{"Content-Type": "text/plain"}) == 415
+        assert await status("OPTIONS", register, **{"Access-Control-Request-Method": "POST"}) == 403
+        assert await status("GET", f"{url}/api/v1/projects") == 200, "a browser hides this answer from the page"
+        assert await status("GET", f"{url}/api/v1/projects", Host="page.example") == 403
+        with pytest.raises(aiohttp.WSServerHandshakeError, match="403"):
+            await http.ws_connect(f"{url}/api/v1/teams/hello/activity", headers=page)
+
+
+async def test_its_lines_work_and_nothing_is_left_however_it_ends(user):
+    dev = user.dev()
+    user.post("projects", name="hello", core_roles=[{"role_name": "developer"}])
+    await assert_other_origins_are_refused(user.url)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        silent.settimeout(120)
+        user.ask_for_council(f"git://127.0.0.1:{silent.getsockname()[1]}/atlas", "developer")
+        with silent.accept()[0]:  # the helper's git now waits for an answer
+            processes = descendants(dev)
+            assert "git" in [each.name() for each in processes]
+            dev.end(signal.SIGKILL)
+            await until(lambda: all(map(has_ended, processes)))
+
+    dev = user.dev()
+    assert_pasted_lines_worked(user.type(lines_to_paste(dev.said())))  # which create the project hello anew
+    processes = descendants(dev)
+    assert dev.interrupt() == 0 and all(map(has_ended, processes))
+    assert not user.files() and "Traceback" not in dev.said()
+
+
+@pytest.mark.extended
+async def test_kills_never_end_it_and_a_named_folder_keeps_its_data(user):
+    dev = user.dev("--data", "kept")
+    for _ in range(7):  # so that some node is killed three times
+        assert_pasted_lines_worked(user.type(lines_to_paste(dev.said())))
+    pid = user.home / "kept" / "helper.pid"
+    os.kill(first := int(pid.read_text()), signal.SIGKILL)
+    await until(lambda: pid.exists() and pid.read_text() not in ("", f"{first}\n"))
+    user.type("until swoosh health --cluster @dev; do sleep 1; done")
+    assert len(re.findall(r"node-\d was killed", dev.said())) == 7 and dev.interrupt() == 0
+
+    user.port = free_base_port(3) + 1
+    assert "yes (before)" in user.type(lines_to_paste(user.dev("--data", "kept").said()))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("agents", ["curl", "simulated"])
+def test_a_council_goes_through_a_cycle_without_a_review(user, agents):
+    repository = Repository(user.home / "atlas")
+    repository.commit({"BRIEF.md": "- [ ] Write the parser {#parser}\n"})
+    dev = user.dev()
+    if agents == "simulated":
+        user.start("simulate", "agent", "--listen", "127.0.0.1:0")
+    user.ask_for_council(repository.path, "developer")
+    if agents == "curl":
+        user.post("agents/register", agent_id="ada")
+        user.post("councils/atlas/claims", agent_id="ada", role_name="developer")
+        user.post("tasks/atlas.parser/claim", agent_id="ada")
+        user.post("tasks/atlas.parser/complete", agent_id="ada", result="Done.")
+    dev.until_said("atlas: EXECUTION_SUBMITTED accepted", 400)
