@@ -1,0 +1,114 @@
+"""Makes the stored sample of a node whose council is in its second cycle, with one task done and one claimed.
+
+    .venv/bin/python -m tests.released.council_maker tests/released FORMAT
+
+It writes `council-FORMAT.tar.xz`. Make it anew whenever its statechart changes before the release, and never afterwards.
+"""
+
+import asyncio
+import sys
+import tarfile
+import tempfile
+from pathlib import Path
+
+from chaos.live import LiveCluster, swoosh
+from swoosh.client import Accepted
+from swoosh.hashing import digest
+from swoosh.proposal import CLUSTER
+from swoosh.settings import tidal_schedule
+from tests.released.board_maker import without_logs
+from tests.system.conftest import create
+
+PROJECT, CONTENT = "atlas", digest("sample", "content")
+
+
+async def step(cluster, key, transition, inputs=None, *, window="first", project=PROJECT):
+    async with cluster.client(key) as client:
+        outcome = await client.propose(
+            transition, inputs=inputs, project=project, window_id=window, on_stale="resubmit"
+        )
+    assert isinstance(outcome, Accepted), outcome
+
+
+async def regions(cluster):
+    async with cluster.client() as client:
+        return (await client.state(PROJECT)).projection
+
+
+async def seat_council(cluster):
+    """agent-1 is the lead, and agent-2 the developer."""
+    electors = [cluster.key(f"elector-{number}").principal for number in (1, 2, 3)]
+    election = {"roles": ["lead", "dev"], "electorate": electors, "threshold": 2, "formation": {"until_ms": 0}}
+    await step(cluster, "proposer", "COUNCIL_PROFILES_LOADED", election)
+    for agent, role in ("agent-1", "lead"), ("agent-2", "dev"):
+        await step(cluster, agent, "COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent})
+    votes = cluster.directory / "votes.jsonl"
+    ballots = (cluster.order("council", "vote", "--project", PROJECT, "--yes", key=f"elector-{n}") for n in (1, 2))
+    votes.write_text("".join(ballot.stdout for ballot in ballots))
+    certified = cluster.order("council", "certify", votes, "--project", PROJECT, key="proposer")
+    assert certified.returncode == 0, certified.stderr
+    votes.unlink()
+
+
+async def fill(cluster, stored_format):
+    await create(cluster, PROJECT)
+    async with cluster.client() as client:
+        await client.ready(PROJECT)
+    await seat_council(cluster)
+    content = {"content_hash": CONTENT}
+    await step(cluster, "proposer", "INGESTION_SOURCES_RESOLVED", {"sources": ["https://git.example/atlas"]})
+    await step(cluster, "proposer", "INGESTION_FETCHED", content)
+    await step(cluster, "proposer", "INGESTION_VALIDATED", {"outcomes": {"schema": "ok"}})
+    await step(cluster, "proposer", "INGESTION_INDEXED", content)
+    await step(cluster, "proposer", "ENVIRONMENT_HEALTHY", content)
+    await step(cluster, "proposer", "COUNCIL_TOOLING_SYNCED", {**content, "pins": {}})
+    now = await regions(cluster)
+    pins = {
+        **content,
+        "member_set_hash": now["Council"]["MemberSetHash"],
+        "environment_hash": now["Environment"]["EnvironmentHash"],
+    }
+    await step(cluster, "proposer", "EXECUTION_BEGUN", pins)
+
+    async def lock_and_do_parser(window, *tasks):
+        plan = {"plan_hash": digest("sample", window), "tasks": {name: f"Write the {name}" for name in tasks}}
+        await step(cluster, "proposer", "EXECUTION_PLAN_LOCKED", pins | plan, window=window)
+        await step(cluster, "agent-1", "EXECUTION_TASK_CLAIMED", {"task": "parser"}, window=window)
+        result = {"task": "parser", "evidence": "ucxl://parser", "result": f"The {window} parser."}
+        await step(cluster, "agent-1", "EXECUTION_TASK_COMPLETED", result, window=window)
+
+    await lock_and_do_parser("first", "parser")
+    await step(cluster, "proposer", "EXECUTION_REVIEW_OPENED")
+    reviewer = "operator" if stored_format >= 5 else "agent-2"
+    await step(cluster, reviewer, "EXECUTION_APPROVAL_RECORDED", {"verdict": "approve", "tasks": ["parser"]})
+    await step(cluster, "proposer", "EXECUTION_APPROVED")
+    await step(cluster, "proposer", "EXECUTION_NEXT_WINDOW", window="second")
+    await lock_and_do_parser("second", "parser", "lexer")
+    await step(cluster, "agent-2", "EXECUTION_TASK_CLAIMED", {"task": "lexer"}, window="second")
+    if stored_format >= 5:
+        settings = {"council_review": "optional", "tidal_schedule": {**tidal_schedule(60_000), "amplitude": 50}}
+        for name, value in settings.items():
+            await step(cluster, "admin", "SETTING_SET", {"name": name, "value": value}, project=CLUSTER)
+
+
+async def main(target, stored_format):
+    with tempfile.TemporaryDirectory() as folder:
+        cluster = LiveCluster.create(Path(folder) / "cluster", "--windows", "always_open", nodes=1)
+        try:
+            century = ("--days", 36_500, "--cluster-id", cluster.cluster_id)  # tests start this node for years to come
+            made = swoosh(
+                "license", "new", cluster.directory / "license.json", *century, *cluster.addressed("provider")
+            )
+            assert made.returncode == 0, made.stderr
+            cluster.start()
+            await cluster.ready()
+            await fill(cluster, stored_format)
+            assert cluster.stop("node-1") == 0
+        finally:
+            cluster.close()
+        with tarfile.open(target / f"council-{stored_format}.tar.xz", "w:xz") as archive:
+            archive.add(cluster.directory, "cluster", filter=without_logs)
+
+
+if __name__ == "__main__":
+    asyncio.run(main(Path(sys.argv[1]), int(sys.argv[2])))

@@ -1,0 +1,62 @@
+"""A stored council opens in this build, and finishes the plan that it had locked before the upgrade."""
+
+import tarfile
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from chaos.live import LiveCluster, free_base_port
+from cluster.cli import main
+from tests.helpers.archives import unpack
+from tests.helpers.terminal import typed
+from tests.released.council_maker import PROJECT, step
+from tests.released.test_sample import move
+
+HERE = Path(__file__).parent
+
+
+def unpacked(sample, folder):
+    with tarfile.open(sample) as archive:
+        unpack(archive, folder)
+    return folder / "cluster"
+
+
+def assert_verifies(home):
+    done = CliRunner().invoke(main, ["verify", str(home / "node-1"), "--replay"])
+    assert done.exit_code == 0 and "replay of" in done.stdout, done.output
+
+
+@pytest.mark.parametrize("sample", sorted(HERE.glob("council-*.tar.xz")), ids=lambda path: path.name)
+def test_a_stored_council_replays_to_its_state(sample, tmp_path):
+    assert_verifies(unpacked(sample, tmp_path))
+
+
+@pytest.mark.system
+async def test_a_plan_that_was_locked_before_the_upgrade_is_finished_after_it(tmp_path):
+    home = unpacked(HERE / "council-4.tar.xz", tmp_path)
+    move(home, free_base_port(1))
+    cluster = LiveCluster(home)
+    try:
+        cluster.start()
+        await cluster.ready()
+        activated = await typed("upgrade", "activate", "--wait", *cluster.addressed("admin"))
+        assert activated.exit_code == 0, activated.output
+        result = {"task": "lexer", "evidence": "ucxl://lexer", "result": "A lexer."}
+        await step(cluster, "agent-2", "EXECUTION_TASK_COMPLETED", result, window="second")
+        await step(cluster, "proposer", "EXECUTION_REVIEW_OPENED", window="second")
+        for reviewer, task in ("agent-2", "parser"), ("operator", "lexer"):
+            verdict = {"verdict": "approve", "tasks": [task]}
+            await step(cluster, reviewer, "EXECUTION_APPROVAL_RECORDED", verdict, window="second")
+        await step(cluster, "proposer", "EXECUTION_APPROVED", window="second")
+        await step(cluster, "proposer", "EXECUTION_NEXT_WINDOW", window="third")
+        async with cluster.client() as client:
+            tasks = (await client.get("/council/tasks", project=PROJECT))["tasks"]
+        assert cluster.stop("node-1") == 0
+    finally:
+        cluster.close()
+    assert [(each["id"], each["cycle"], each["result"]) for each in tasks] == [
+        ("lexer", 2, "A lexer."),
+        ("parser", 2, "The second parser."),
+    ]
+    assert_verifies(home)
