@@ -190,7 +190,7 @@ class _Waits:
             yield self._helpers_step("the start of its first cycle", "EXECUTION_BEGUN")
         else:
             what = "a new plan" if regions.cycle > 1 else "a plan"
-            purpose = "Commit new items `- [ ] …` to BRIEF.md in its repository. If no helper runs, start one"
+            purpose = "The helper plans the unchecked items of BRIEF.md once they change. If none runs, start one"
             yield Awaited(what, Party.HELPER, "EXECUTION_PLAN_LOCKED", (Remedy(purpose, "swoosh helper"),))
 
     def _ingestion(self) -> Iterator[Awaited]:

@@ -30,7 +30,6 @@ from cluster.cli.shared import (
 from swoosh.client import Accepted, Client, Key, Outcome, Refused, Rejected, Unknown
 from swoosh.client.client import OnStale
 from swoosh.outcome import CONDITIONS, Code, GuardOutcome
-from swoosh.project_status import ProjectStatus
 from swoosh.proposal import CLUSTER
 from swoosh.text import legible
 
@@ -128,6 +127,11 @@ def explain(
     The JSON output then has the outcome of every transition that the current phases allow.
     """
     values = read_object(inputs, "--inputs")
+    wants_outlook = not transition and not values and not connection.as_json
+    if wants_outlook and (status := connection.ask(lambda client: read_status(client, project))):
+        click.echo(legible("\n".join(status_lines(project, status, with_steps=True))))
+        say("`swoosh transitions NAME` lists the inputs of a transition, and `swoosh explain NAME` checks it.")
+        return
 
     async def ask(client: Client) -> dict[str, Outcome]:
         await _check_named(client, project, values)
@@ -143,21 +147,7 @@ def explain(
     elif transition:
         _print_verdict(transition, verdicts[transition])
     else:
-        _print_outlook(project, connection.ask(lambda client: read_status(client, project)), verdicts)
-
-
-def _print_outlook(project: str, status: ProjectStatus | None, verdicts: dict[str, Outcome]) -> None:
-    """Print the steps that move the project on, and then the others that this key could take as they are.
-
-    Without a status, as for @cluster, every transition is listed with its outcome.
-    """
-    if status is None:
         print_table(("TRANSITION", "WOULD BE", "BECAUSE"), (_summary(*each) for each in verdicts.items()))
-        return
-    click.echo(legible("\n".join(status_lines(project, status, with_steps=True))))
-    if accepted := [name for name, outcome in verdicts.items() if isinstance(outcome, Accepted)]:
-        click.echo(f"With this key and no further inputs, these would be accepted now: {', '.join(accepted)}")
-    say("`swoosh transitions NAME` lists the inputs of a transition, and `swoosh explain NAME` checks it.")
 
 
 class Step(NamedTuple):

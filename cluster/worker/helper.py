@@ -213,6 +213,9 @@ async def _home_of_project(client: Client, project: str) -> Home:
         ValueError: the project names none that can be used.
     """
     state = await client.state(project, projection=["Meta"])
-    address = repository_of(state.projection["Meta"]["Repository"] if state else "")
+    named = state.projection["Meta"]["Repository"] if state else ""
+    if not named:
+        raise ValueError("the project names no repository, so the helper neither merges its work nor ingests content")
+    address = repository_of(named)
     parts = urlsplit(address)
     return await home_of(Path(unquote(parts.path))) if parts.scheme == "file" else await clone_of(address)

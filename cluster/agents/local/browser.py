@@ -10,10 +10,10 @@ import os
 import webbrowser
 from pathlib import Path
 
-from cluster.agents.home import Home
 from cluster.runtime.durable import new_file
 from cluster.security.secret_files import write_private
 
+REDIRECT_FILE = "open-page.html"
 _REDIRECT = """\
 <!doctype html>
 <html lang="en">
@@ -30,18 +30,17 @@ def is_remote_shell() -> bool:
     return bool(os.environ.get("SSH_CONNECTION"))
 
 
-def open_in_browser(home: Home, url: str) -> bool:
-    """Show the address in a browser. Returns False if there is none that can run the page.
+def open_private_address(path: Path, url: str) -> bool:
+    """Show an address that contains a token in a browser. Returns False if there is none that can run the page.
 
-    The file is in ``.git/swoosh``, the one place that sandboxes hide. A confined browser, such as a Flatpak, may be
-    unable to read it there; that cannot be noticed here.
+    The browser reads the address from the file ``path``, which sandboxed agents must not see. A confined browser, such
+    as a Flatpak, may be unable to read it; that cannot be noticed here.
 
     Raises:
         OSError: the file cannot be written.
     """
     if is_remote_shell():
         return False
-    path = redirect_file(home)
     with new_file(path) as draft:
         draft.unlink(missing_ok=True)
         write_private(draft, _REDIRECT.format(url=html.escape(url)).encode())
@@ -52,8 +51,3 @@ def open_public_address(url: str) -> bool:
     """Show an address that contains no secret in a browser. Returns False if there is none that can run the page."""
     os.environ.pop("TERM", None)  # with it, Python falls back to browsers for the terminal, which run no scripts
     return not is_remote_shell() and webbrowser.open(url, new=2)
-
-
-def redirect_file(home: Home) -> Path:
-    """The file that leads to the page. It contains the token."""
-    return home.folder / "open-page.html"
