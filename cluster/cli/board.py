@@ -40,9 +40,8 @@ def accepted(outcome: Outcome, until_upgraded: str | None = None) -> None:
 def ask(connection: Connection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None) -> T:
     """Do a command's work. If the cluster is stopped and cannot be started from here, say so instead of waiting."""
     if not connection.own_nodes and connection.is_stopped and not _is_up():
-        fail(
-            f"no cluster runs at {', '.join(connection.endpoints)}; start one with `swoosh up` in your repository, or with `swoosh dev`"
-        )
+        where = ", ".join(connection.endpoints)
+        fail(f"no cluster runs at {where}; start one with `swoosh up` in your repository, or with `swoosh dev`")
     return connection.ask(work, key)
 
 

@@ -1,12 +1,15 @@
 """An operator reads and judges a council's tasks from any folder, and the commands say what the project waits for."""
 
+import asyncio
 import json
+import re
 
 import pytest
 
 from cluster.agents.actions.base import ActionError, Sender
 from cluster.agents.actions.council import CouncilVerdict, JudgeCouncil
 from cluster.cli import council_tasks, review
+from cluster.cli import open as open_command
 from swoosh.client import Board, Client, Key
 from tests.cli.conftest import Operator, key_file
 from tests.helpers.council_desk import CouncilDesk
@@ -91,3 +94,10 @@ async def test_explain_begins_with_the_step_that_moves_the_project_on(operator):
     lines = (await signed(operator, "explain")).stdout.splitlines()
     assert lines[0] == "atlas waits for:" and lines[1].startswith("  EXECUTION_APPROVAL_RECORDED: ")
     assert len(lines) < 8
+
+
+async def test_open_serves_a_page_that_signs_with_the_operators_key(operator, monkeypatch):
+    assert "name it with --key" in (await operator.run("open", "--project", "atlas")).stderr
+    monkeypatch.setattr(open_command, "stop_signal", lambda: asyncio.ensure_future(asyncio.sleep(0)))
+    done = await signed(operator, "open", "--print")
+    assert re.fullmatch(r"http://127\.0\.0\.1:\d+/#token=\w{48}&to=/atlas/statechart\n", done.stdout), done.output

@@ -2,7 +2,8 @@
 
     .venv/bin/python -m tests.released.council_maker tests/released FORMAT
 
-It writes `council-FORMAT.tar.xz`. Make it anew whenever its statechart changes before the release, and never afterwards.
+It writes `council-FORMAT.tar.xz`. Make it anew whenever its statechart changes before the release, and never
+afterwards.
 """
 
 import asyncio
