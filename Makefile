@@ -348,3 +348,7 @@ dashboards: $(STAMP) ## Regenerate the Grafana dashboards in deploy/grafana from
 clean: ## Remove caches and what runs left behind; keeps .venv
 	@rm -rf .hypothesis .import_linter_cache .mypy_cache .pytest_cache .ruff_cache build dist data out
 	@find . -name __pycache__ -type d -not -path './.venv/*' -prune -exec rm -rf {} +
+
+.PHONY: compare-rules
+compare-rules: $(STAMP) ## Give the same generated logs to the last release and to this code, and compare the results; about 30 minutes (OPTIONS=--help)
+	@$(BIN)/python -m tests.replay.comparison $(OPTIONS)
