@@ -1,7 +1,7 @@
 """What stays of a finished task after the retention period: ids and hashes, and no text of people or agents.
 
 A removed task keeps its place in ``Tasks.entries``. So its id stays taken, its number is not used again, and every rule
-and every released client sees a finished task. regions/task_removal.py has the step.
+and every released client sees a finished task. regions/board/removal.py has the step.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ from cluster.cli.forge_options import use_known_forge
 from cluster.cli.shared import fail, run, say
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import until_stopped
-from swoosh.regions.tasks import check_ids
+from swoosh.regions.board.fields import check_ids
 
 if TYPE_CHECKING:
     from cluster.agents.mcp.install import Change

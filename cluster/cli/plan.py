@@ -48,7 +48,7 @@ from cluster.cli.shared import (
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
 from swoosh.client.tasks import Excerpt
-from swoosh.regions.tasks import check_ids
+from swoosh.regions.board.fields import check_ids
 from swoosh.state import AttemptCause, BoardTask, ProposedTask, TaskState
 
 LOOK_SECONDS = 0.3

@@ -30,7 +30,7 @@ from swoosh.hlc import HLC
 from swoosh.machine import Applied, Machine
 from swoosh.outcome import Accepted, Answer, Refused
 from swoosh.proposal import CLUSTER, STEWARD_KEY, to_sent
-from swoosh.regions.task_removal import removable
+from swoosh.regions.board.removal import removable
 from swoosh.settings import DAY_MS
 from swoosh.state import BoardTask, FinishedTask, Project, ProjectRegions, RetentionPolicy
 

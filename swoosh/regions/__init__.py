@@ -1,69 +1,25 @@
-"""The rules, one file per region: guards, effects and inputs, under the names that statechart.yaml uses.
+"""Holds the guards, effects and inputs of each region, under the names that statechart.yaml uses.
 
 Importing this package registers all of them. Regions never import each other: a rule about two regions reads the other
-one's state, not its code. The board is one region in several files: tasks, and those that import it.
+one's state, not its code. Most regions have one file, and the board has the package ``board``. The rules that only
+older statecharts name are in ``retired``.
 """
 
-from swoosh.regions import (
-    acceptance,
-    attempts,
+from swoosh.regions import (  # noqa: F401
+    board,
     boot,
     control,
     council,
-    deliveries,
     environment,
-    evidence,
     execution,
-    following,
-    forges,
     ingestion,
     invitations,
-    issues,
     license,
     lifecycle,
     members,
-    merge_warnings,
-    merges,
-    plans,
     policy,
-    pushes,
     registry,
     results,
     retention,
-    retries,
-    steering,
-    task_removal,
-    tasks,
+    retired,
 )
-
-__all__ = [
-    "acceptance",
-    "attempts",
-    "boot",
-    "control",
-    "council",
-    "deliveries",
-    "environment",
-    "evidence",
-    "execution",
-    "following",
-    "forges",
-    "ingestion",
-    "invitations",
-    "issues",
-    "license",
-    "lifecycle",
-    "members",
-    "merge_warnings",
-    "merges",
-    "plans",
-    "policy",
-    "pushes",
-    "registry",
-    "results",
-    "retention",
-    "retries",
-    "steering",
-    "task_removal",
-    "tasks",
-]

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.agents.git.branches import task_branch
 from cluster.agents.policy.target import TARGET
-from swoosh.regions.retries import FREE_RETRIES_MAX
+from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.state import WaitCause
 from tests.helpers.merging import sure
 from tests.helpers.virtual_team import on_virtual_time, story

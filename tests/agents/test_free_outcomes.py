@@ -17,7 +17,7 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh import state
 from swoosh.client.tasks import Ending, Report, Seen
-from swoosh.regions.retries import FREE_RETRIES_MAX
+from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Budget, TaskRules, Usage, Wait
 from tests.helpers.merging import sure
 from tests.helpers.worker_world import PROJECT, World, sdk

@@ -9,7 +9,7 @@ from cluster.agents.policy.goals import NewGoal
 from cluster.agents.policy.proposal_text import proposal_text
 from cluster.agents.policy.proposals import EXAMPLE, FILE_BYTES_MAX, as_written, faults, read_proposal
 from swoosh.client.tasks import Seen
-from swoosh.regions.tasks import check_ids
+from swoosh.regions.board.fields import check_ids
 from swoosh.state import BoardTask, ProposedTask, TaskRules
 from tests.helpers.secrets import A20
 

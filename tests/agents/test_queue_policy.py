@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from cluster.agents.policy import queue
 from cluster.agents.policy.queue import Candidate, Results
 from swoosh.merkle import MerkleMap
-from swoosh.regions.merges import CheckedSubmission, CheckReport, with_check
+from swoosh.regions.board.checks import CheckedSubmission, CheckReport, with_check
 from swoosh.state import BoardTask, MergeQueue, TaskRules, Tasks
 
 COMMIT = "c" * 40

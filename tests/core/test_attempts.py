@@ -7,7 +7,9 @@ import pytest
 from chaos.workload.solo import the_chart
 from swoosh import limits
 from swoosh.outcome import Accepted, Code
-from swoosh.regions.attempts import LOST_LEASES_FREE, REASON_CHARS_KEPT, depends_on
+from swoosh.regions.board.attempts import REASON_CHARS_KEPT
+from swoosh.regions.board.dependencies import depends_on
+from swoosh.regions.board.returns import LOST_LEASES_FREE
 from tests.helpers.charts import released_chart
 from tests.helpers.story import Story
 

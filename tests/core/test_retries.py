@@ -4,7 +4,7 @@ import pytest
 
 from chaos.workload.solo import the_chart
 from swoosh.outcome import Code
-from swoosh.regions.retries import FREE_RETRIES_MAX
+from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from tests.helpers.story import Story
 
 WORK = "1" * 40

@@ -11,7 +11,7 @@ from swoosh.catalog import INPUTS
 from swoosh.hashing import hash_of_entries
 from swoosh.outcome import Accepted, Code, Refused
 from swoosh.principal import WHOOSH_CALLER
-from swoosh.regions.task_removal import removable
+from swoosh.regions.board.removal import removable
 from swoosh.state import BoardTask, Goal, PlanOrigin
 from tests.helpers.removal import expire, remove_finished
 from tests.helpers.story import Story

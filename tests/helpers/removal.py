@@ -2,7 +2,7 @@
 
 from swoosh import limits
 from swoosh.outcome import Accepted
-from swoosh.regions.task_removal import removable
+from swoosh.regions.board.removal import removable
 
 PERIOD = {"period_ms": limits.RETENTION_MS_MIN, "allow_short": True}
 

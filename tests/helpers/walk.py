@@ -16,7 +16,7 @@ from chaos.workload.steer import AGENTS, ROLES, TOOLS, Move, Said, agreement, aw
 from swoosh import quorum
 from swoosh.chart import Transition
 from swoosh.outcome import Accepted
-from swoosh.regions.task_removal import removable
+from swoosh.regions.board.removal import removable
 from swoosh.state import MergeQueue
 from tests.helpers.removal import PERIOD
 

@@ -7,29 +7,63 @@ import json
 
 import pytest
 
+from chaos.workload.solo import the_chart
+from swoosh import catalog
 from tests.replay import rules
 
 ADVICE = """\
-Changed since a release: {changed}.
-Old log entries are judged by these again, and nodes of two releases at the same time. If one could now decide otherwise
-or pass with other words, restore it, write the new rule beside it, such as `quorum_certificate_v2`, and name that in
-statechart.yaml, which then needs a new version. If all decide as before, run `make rules`."""
+These rules, or helpers that they use, have changed since a release: {changed}.
+Old log entries are judged by them again, and by nodes of two releases at the same time. If one could now decide
+otherwise or pass with other words, restore it, and follow "Change a released rule" in CONTRIBUTING.md.
+If all decide as before, which `make compare-rules` checks, run `make rules`."""
+TABLES = {"guard": catalog.GUARDS, "effect": catalog.EFFECTS, "choice": catalog.CHOICES, "inputs": catalog.INPUTS}
 
 
 def test_no_released_rule_is_changed_in_place() -> None:
-    now = rules.rules()
-    released = json.loads(rules.RECORDED.read_text(encoding="utf-8"))
-    changed = [name for name, digest in released.items() if now.get(name) != digest]
+    now, recorded = rules.present_digests(), json.loads(rules.RECORDED.read_text(encoding="utf-8"))
+    changed = [key for key in rules.released_rules() if key not in recorded or now.get(key) != recorded[key]]
     if changed:
         pytest.fail(ADVICE.format(changed=", ".join(changed)), pytrace=False)
 
 
-BEFORE = """
+@pytest.mark.parametrize("kind", TABLES)
+def test_a_rule_is_retired_exactly_if_the_current_chart_does_not_name_it(kind: str) -> None:
+    current = {name for name, rule in TABLES[kind].items() if ".retired." not in rule.__module__}
+    is_on_board = {name for name, rule in TABLES[kind].items() if ".board" in rule.__module__}
+    assert current & is_on_board == the_chart().names()[kind] & is_on_board
+
+
+def test_no_rule_uses_a_private_name_of_another_file() -> None:
+    found = []
+    for path in sorted(rules.CORE.glob("regions/**/*.py")):
+        nodes = list(ast.walk(ast.parse(path.read_text(encoding="utf-8"))))
+        imports = [each for node in nodes if isinstance(node, ast.ImportFrom) for each in node.names]
+        names = {each.asname or each.name for each in imports}
+        members = [node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value) in names]
+        used = (*(each.name for each in imports), *members)
+        found += [f"{path.name}: {name}" for name in used if name.startswith("_") and not name.startswith("__")]
+    assert not found
+
+
+HELPERS = """
+WIDTH, HEIGHT = 1, 2
+
+def fits(door: Door) -> bool:
+    return door.width > WIDTH
+"""
+RULES = """
+from doors import helpers
+
+@inputs
+class Door(Inputs):
+    width: Count
+
 @guard
 def open(c: Context) -> Verdict:
     \"\"\"Refuses a closed door.\"\"\"
-    return passed("open") if c.door else refused("the door is closed")
+    return passed("open") if helpers.fits(c.door) else refused("the door is closed")
 """
+BEFORE = {"doors.helpers": HELPERS, "doors.rules": RULES}
 
 
 @pytest.mark.parametrize(
@@ -38,12 +72,23 @@ def open(c: Context) -> Verdict:
         ("the door is closed", "open the door first", True),
         ("Refuses a closed door.", "Is the door open?", True),
         (" -> Verdict", "", True),
-        ("if c.door", "if not c.door", False),
+        ("fits", "is_wide", True),
+        ("if helpers", "if not helpers", False),
         ('passed("open")', 'passed("it is open")', False),
         ("@guard\n", "", False),
+        ("> WIDTH", ">= WIDTH", False),
+        ("> WIDTH", "> HEIGHT", False),
+        ("= 1, 2", "= 3, 2", False),
+        ("width: Count", "width: int", False),
     ],
 )
 def test_what_counts_as_changed(old: str, new: str, same: bool) -> None:
-    assert old in BEFORE
-    shapes = [rules._shape(ast.parse(text)) for text in (BEFORE, BEFORE.replace(old, new))]
-    assert (shapes[0] == shapes[1]) is same
+    after = {module: text.replace(old, new) for module, text in BEFORE.items()}
+    assert after != BEFORE
+    assert (rules.Rules(after).digests() == rules.Rules(BEFORE).digests()) is same
+
+
+def test_a_rule_that_is_copied_with_its_helpers_is_unchanged() -> None:
+    copied = RULES.replace("from doors import helpers", HELPERS).replace("helpers.fits", "fits")
+    edited = HELPERS.replace("> WIDTH", ">= WIDTH")
+    assert rules.Rules({"doors.helpers": edited, "retired.doors": copied}).digests() == rules.Rules(BEFORE).digests()

@@ -33,7 +33,7 @@ from cluster.agents.policy import status
 from cluster.agents.policy.routing import Workers
 from swoosh import budgets
 from swoosh.client.tasks import Seen
-from swoosh.regions.tasks import APPROVE
+from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskState
 from swoosh.wal import WalRecord
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from math import inf
 from typing import Any
+
+from msgspec import structs
 
 from chaos.simulation.agents import forge_bugs, history_bugs, pushes
 from chaos.simulation.agents.truth import Guarantee
@@ -30,7 +32,8 @@ from cluster.agents.runner.attempt import Attempt, ClaimLost
 from cluster.agents.runner.worker import Worker
 from swoosh import budgets, catalog
 from swoosh.client.tasks import Seen
-from swoosh.regions import attempts, plans, retries
+from swoosh.regions.board import attempts, goals, retries, returns, submissions, usage
+from swoosh.regions.board.tasks import with_tasks
 from swoosh.state import AttemptOutcome, ProjectUsage, TaskState
 
 
@@ -83,7 +86,7 @@ def _charge_for_a_limit() -> None:
 
 
 def _charge_for_each_lost_lease() -> None:
-    wrap(attempts, "LOST_LEASES_FREE", lambda _: 0)
+    wrap(returns, "LOST_LEASES_FREE", lambda _: 0)
 
 
 def _fail_for_free() -> None:
@@ -227,11 +230,14 @@ _submit_past_a_message = _both(_without_guard("messages_read"), _always(Worker, 
 
 def _charge_heartbeats_again() -> None:
     def make(original: Any) -> Any:
-        return lambda c, changed, attempt, report: attempts._charged(
-            c, original(c, changed, attempt, report), budgets.total_of(attempt)
-        )
+        def with_attempt_ended(c: catalog.Context, *more: Any) -> Any:
+            board = original(c, *more)
+            task, after = board.entries[c.inputs.task], c._replace(regions=structs.replace(c.regions, tasks=board))
+            return usage.with_usage_added(after, task, budgets.total_of(task.attempts[-1]), c.now_ms)
 
-    wrap(attempts, "_ended", make)
+        return with_attempt_ended
+
+    wrap(attempts, "with_attempt_ended", make)
 
 
 def _forget_the_day() -> None:
@@ -281,15 +287,21 @@ def _reword_begun_work() -> None:
 
 
 def _accept_each_plan() -> None:
-    wrap(attempts, "amended", lambda original: lambda c, changed, **changes: original(c, changed, **_accepted(changes)))
+    original = catalog.EFFECTS["finish_task_with_evidence"]
 
+    def finish_task(c: catalog.Context) -> Mapping[str, Any]:
+        board, name = original(c)["tasks"], c.inputs.task
+        task = board.entries[name]
+        if submissions.PLAN_HOLD not in (task.holds or ()):
+            return {"tasks": board}
+        board = with_tasks(board, [(name, structs.replace(task, state="ACCEPTED"))])
+        return {"tasks": goals.with_plan_added(board, name, task.goal.proposal, c.now_ms, by_operator=False)}
 
-def _accepted(changes: dict[str, Any]) -> dict[str, Any]:
-    return changes | {"state": "ACCEPTED"} if attempts.PLAN_HOLD in (changes.get("holds") or ()) else changes
+    catalog.EFFECTS["finish_task_with_evidence"] = finish_task
 
 
 def _lose_a_proposed_task() -> None:
-    wrap(plans, "with_proposal", lambda original: lambda board, name, drafts, ms: original(board, name, drafts[:1], ms))
+    wrap(goals, "stored_plan", lambda original: lambda drafts: original(drafts[:1]))
 
 
 def _keep_the_faults_back() -> None:

@@ -16,7 +16,7 @@ from chaos.simulation.agents.repository import task_branch
 from chaos.simulation.agents.truth import BASE, HOPELESS, PROJECT, TARGET, Life, Reset, Work, World, key_of
 from cluster.agents.policy.task_status import Asked, awaited_input
 from swoosh.client import Accepted, Board, Outcome, Refused
-from swoosh.regions.tasks import APPROVE, REJECT
+from swoosh.regions.board.verdicts import APPROVE, REJECT
 from swoosh.state import TaskState
 
 PERSON_KEYS = "person:"

@@ -25,7 +25,7 @@ from cluster.agents.runner.worker import Worker
 from cluster.runtime.randomness import SeededEntropy
 from cluster.runtime.together import end_all
 from swoosh.client import Board, ClientError
-from swoosh.regions.tasks import APPROVE
+from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import AttemptRole, TaskState
 
 GIT_SECONDS = (0.01, 0.3)

@@ -10,7 +10,7 @@ from typing import Any
 from chaos.simulation.agents.people import Person
 from chaos.simulation.agents.truth import World
 from chaos.simulation.plan import Step
-from swoosh.regions.tasks import REJECT
+from swoosh.regions.board.verdicts import REJECT
 from swoosh.state import AgentRequest, Budget, LineComment, TaskState
 
 PATIENCE_SECONDS = 40.0

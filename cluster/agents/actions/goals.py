@@ -7,7 +7,7 @@ from cluster.agents.policy import proposals
 from cluster.agents.policy.goals import NewGoal, awaited_proposal
 from cluster.agents.policy.views.goal import Draft
 from swoosh.client import Board
-from swoosh.regions.tasks import APPROVE
+from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import BoardTask
 
 

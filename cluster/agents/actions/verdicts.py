@@ -9,8 +9,7 @@ import msgspec
 
 from cluster.agents.actions.base import Action, ActionError, Result, Sender, not_empty
 from cluster.agents.policy.scrubbing import Scrubber
-from swoosh.regions.attempts import QUOTE_CHARS_MAX
-from swoosh.regions.tasks import APPROVE, REJECT
+from swoosh.regions.board.verdicts import APPROVE, QUOTE_CHARS_MAX, REJECT
 from swoosh.state import LineComment
 
 COMMENTS_REASON = "see the comments on the lines"

@@ -13,7 +13,7 @@ from cluster.agents.policy.refusals import is_chart_too_old
 from cluster.agents.policy.submission import notes
 from swoosh.client import Accepted, Board, Outcome, Refused
 from swoosh.outcome import Code
-from swoosh.regions.attempts import NOTES_MAX
+from swoosh.regions.board.submissions import NOTES_MAX
 from swoosh.state import AttemptOutcome, Finding, SteeringAction
 
 Inputs = dict[str, Any]

@@ -19,8 +19,8 @@ from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Client, Outcome, Refused
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.merkle import MerkleMap
-from swoosh.regions.merges import CheckReport, with_check
-from swoosh.regions.retries import FREE_RETRIES_MAX
+from swoosh.regions.board.checks import CheckReport, with_check
+from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.state import (
     BoardTask,
     ConflictSource,

@@ -26,7 +26,7 @@ from cluster.agents.mcp.session import LazySession, joined
 from cluster.agents.mcp.tools import Tools
 from cluster.runtime import system
 from cluster.runtime.clock import Clock, done_by
-from swoosh.regions.tasks import check_ids
+from swoosh.regions.board.fields import check_ids
 
 PATH = "/mcp/"
 SILENT_SECONDS = 1_800.0

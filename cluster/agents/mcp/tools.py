@@ -30,7 +30,7 @@ from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
 from swoosh.client import Accepted, ClientError, Outcome
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.hashing import names_result
-from swoosh.regions.tasks import APPROVE, REJECT
+from swoosh.regions.board.verdicts import APPROVE, REJECT
 from swoosh.removed_tasks import removal_text
 from swoosh.state import AttemptCause, BoardTask, RunningCheck, TaskState
 

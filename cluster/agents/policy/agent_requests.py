@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.agents.policy import text
 from swoosh import limits
-from swoosh.regions.steering import CHOICES_MAX
+from swoosh.regions.board.questions import CHOICES_MAX
 from swoosh.state import AgentRequest, Choice, RequestKind
 
 _HIDDEN = "The policy of the nodes forbids to show this here. The transcript has it."

@@ -13,7 +13,7 @@ from itertools import groupby
 from typing import NamedTuple
 
 from swoosh.hashing import is_commit
-from swoosh.regions.tasks import APPROVE
+from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import AttemptOutcome, AttemptRole, BoardTask
 
 DIFF_CHARS_MAX = 500_000

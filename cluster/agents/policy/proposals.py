@@ -20,7 +20,8 @@ from cluster.agents.policy.text import listed, one_line, short_line
 from swoosh import limits, text
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.merkle import MerkleMap
-from swoosh.regions import acceptance, plans
+from swoosh.regions.board.adding import describe_clashes
+from swoosh.regions.board.goals import TaskDraft
 from swoosh.state import PRIORITY_NORMAL, BoardTask, ProposedTask, Tasks
 
 FILE = "swoosh-plan.json"
@@ -160,13 +161,13 @@ def faults(tasks: Sequence[ProposedTask], board: Seen) -> list[str]:
     found += [f"several tasks have the id {short_line(name, 80)}; give each its own" for name in repeated]
     after = {task.id: task.after for task in tasks}
     named = {name: board.tasks[name] for task in tasks for name in (task.id, *task.after) if name in board.tasks}
-    found += plans.faults(Tasks(entries=MerkleMap[BoardTask]().update(named.items())), list(after.items()))
+    found += describe_clashes(Tasks(entries=MerkleMap[BoardTask]().update(named.items())), list(after.items()))
     return [short_line(fault, 400) for fault in (*found, *_too_large(tasks))]
 
 
 def _faults_of(task: ProposedTask) -> Iterator[str]:
     try:
-        msgspec.convert({**members_of(task), "title": task.title or "-"}, acceptance.DraftWithCommand)
+        msgspec.convert({**members_of(task), "title": task.title or "-"}, TaskDraft)
     except msgspec.ValidationError as error:
         yield str(error)
     if not task.title:

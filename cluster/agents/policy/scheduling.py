@@ -36,8 +36,8 @@ from swoosh import budgets
 from swoosh.client.task_index import Group, best_first, index_of
 from swoosh.client.tasks import Seen
 from swoosh.limits import DEPENDENCIES_MAX
-from swoosh.regions.attempts import depends_on
-from swoosh.regions.tasks import AFTER_MAX
+from swoosh.regions.board.dependencies import depends_on
+from swoosh.regions.board.fields import AFTER_MAX
 from swoosh.state import AgentPool, Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskRules, TaskState, WaitCause
 
 INCONCLUSIVE = (AttemptOutcome.INTERRUPTED, AttemptOutcome.UNAVAILABLE)

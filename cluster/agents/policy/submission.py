@@ -21,7 +21,7 @@ from cluster.agents.policy.forge.text import inert
 from cluster.agents.policy.paths import literal, matches
 from cluster.agents.policy.text import clean, listed, one_line, scanner, short_line
 from swoosh import limits
-from swoosh.regions.attempts import NOTES_MAX
+from swoosh.regions.board.submissions import NOTES_MAX
 from swoosh.text import legible
 
 LARGE_BYTES = 10_000_000

@@ -54,7 +54,7 @@ from swoosh import budgets, limits
 from swoosh.client import Accepted, Outcome, Refused, Unknown
 from swoosh.client.tasks import Ending, Report, Seen
 from swoosh.outcome import Code
-from swoosh.regions.tasks import REJECT
+from swoosh.regions.board.verdicts import REJECT
 from swoosh.state import (
     AttemptCause,
     AttemptOutcome,

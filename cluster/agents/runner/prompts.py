@@ -32,8 +32,8 @@ from cluster.agents.policy.text import SHORT, listed, quoted, short_line
 from cluster.agents.runner import background
 from swoosh import limits
 from swoosh.client.tasks import Ending, Seen
-from swoosh.regions.attempts import REASON_CHARS_KEPT
-from swoosh.regions.tasks import REJECT
+from swoosh.regions.board.attempts import REASON_CHARS_KEPT
+from swoosh.regions.board.verdicts import REJECT
 from swoosh.state import (
     AttemptOutcome,
     AttemptRole,

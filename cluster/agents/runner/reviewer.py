@@ -29,7 +29,7 @@ from cluster.agents.steps import refused_by
 from cluster.agents.transcripts.files import name_of
 from swoosh.client import Accepted, Client, ClientError
 from swoosh.client.tasks import Ending, Report, Seen
-from swoosh.regions.tasks import APPROVE, REJECT
+from swoosh.regions.board.verdicts import APPROVE, REJECT
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskRules
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from acp import schema
 
 from cluster.agents.adapters.acp.requests import Requests
-from swoosh.regions.steering import CHOICES_MAX
+from swoosh.regions.board.questions import CHOICES_MAX
 from swoosh.state import RequestKind
 
 Value = str | int | float | bool | list[str]

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from itertools import count
 
-from swoosh.regions.steering import CHOICES_MAX
+from swoosh.regions.board.questions import CHOICES_MAX
 from swoosh.state import AgentRequest, Choice, RequestKind
 
 

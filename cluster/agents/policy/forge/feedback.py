@@ -29,7 +29,7 @@ from cluster.agents.policy.forge.items import (
 from cluster.agents.policy.scrubbing import Scrubber
 from cluster.agents.policy.text import quoted, short_line
 from swoosh import limits
-from swoosh.regions.attempts import QUOTE_CHARS_MAX
+from swoosh.regions.board.verdicts import QUOTE_CHARS_MAX
 from swoosh.state import BoardTask, LineComment
 
 LOGS_MAX = 3

@@ -1,9 +1,7 @@
-"""Submissions that are not on the shared remote yet. Statechart 6 adds these rules.
+"""Tracks submissions that are not on the shared remote yet.
 
 A worker submits finished work even if it cannot push it, so that no agent has to do it again. The commit stays on its
 machine, which pushes it as soon as it may, and then says so.
-
-This is the same region as tasks.py.
 """
 
 from __future__ import annotations
@@ -16,12 +14,14 @@ from msgspec.structs import replace
 
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Inputs, Text, check_member
-from swoosh.regions import retries, tasks
-from swoosh.state import PushCause, Unpushed
+from swoosh.regions.board import removal, retries
+from swoosh.regions.board.fields import Branch, check_commits
+from swoosh.regions.board.tasks import named_task, no_such_task, with_named_task
+from swoosh.state import PushCause
 
 
 class NewUnpushed(Inputs, frozen=True):
-    """See ``Unpushed``."""
+    """Says which machine has a submission, and why it has not pushed it. ``Unpushed`` explains the fields."""
 
     machine: Text
     cause: str
@@ -33,25 +33,25 @@ class NewUnpushed(Inputs, frozen=True):
 
 @inputs
 class UnpushedCommit(Inputs, frozen=True):
-    """The submission that waits for its push."""
+    """Names the submission that waits for its push."""
 
     task: str
     commit: str
 
     def __post_init__(self) -> None:
-        tasks.check_commit("commit", self.commit)
+        check_commits("commit", self.commit)
 
 
 @inputs
 class PushedCommit(UnpushedCommit, frozen=True):
-    """The submission, and the branch of the shared remote that has it now."""
+    """Names the submission, and the branch of the shared remote that has it now."""
 
-    branch: tasks.Branch
+    branch: Branch
 
 
 @inputs
 class FailedPush(UnpushedCommit, frozen=True):
-    """Why the remote has refused the submission. ``failed`` says that the work itself is the cause."""
+    """Says why the remote has refused the submission. ``failed`` says that the work itself is the cause."""
 
     reason: Text
     failed: bool = False
@@ -62,7 +62,7 @@ def push_awaited(c: Context) -> Verdict:
     """Reads the task; refuses unless the named commit is its submission, and waits for its push."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return tasks._no_task(name)
+        return no_such_task(name)
     if task.awaited_push is None:
         return refused(f"task {name} is {task.state} and waits for no push; `swoosh task show {name}` says more")
     if task.commit != c.inputs.commit:
@@ -82,30 +82,25 @@ def push_permitted(c: Context) -> Verdict:
 @effect
 def allow_push(c: Context) -> Mapping[str, Any]:
     """Record that the submission may be pushed. It still needs its approval."""
-    return _with(c, unpushed=replace(_unpushed(c), allowed=True, since_ms=c.now_ms))
+    task = named_task(c)
+    assert task.unpushed, "push_awaited has seen it"
+    allowed = replace(task.unpushed, allowed=True, since_ms=c.now_ms)
+    return {"tasks": with_named_task(c, replace(task, unpushed=allowed))}
 
 
 @effect
 def record_push(c: Context) -> Mapping[str, Any]:
     """Record the branch. The submission can be reviewed and merged from now on."""
-    return _with(c, unpushed=UNSET, branch=c.inputs.branch)
+    return {"tasks": with_named_task(c, replace(named_task(c), unpushed=UNSET, branch=c.inputs.branch))}
 
 
 @effect
 def record_failed_push(c: Context) -> Mapping[str, Any]:
-    """Record the reason. If the work is the cause, open the task again, at the cost of a try."""
-    sent, old = c.inputs, _unpushed(c)
+    """Record why the remote has refused the push. If the work is the cause, open the task again, which costs a try."""
+    task, sent = named_task(c), c.inputs
     if sent.failed:
-        return retries.reopen_task_v3(c._replace(inputs=retries.SetbackWithCause(sent.task, sent.reason, failed=True)))
-    since_ms = old.since_ms if old.cause == PushCause.REFUSED else c.now_ms
-    return _with(c, unpushed=replace(old, cause=PushCause.REFUSED.value, reason=sent.reason, since_ms=since_ms))
-
-
-def _unpushed(c: Context) -> Unpushed:
-    unpushed = tasks._task(c).awaited_push
-    assert unpushed is not None, "push_awaited has seen it"
-    return unpushed
-
-
-def _with(c: Context, **changes: Any) -> Mapping[str, Any]:
-    return tasks._put(c, [(c.inputs.task, replace(tasks._task(c), **changes))])
+        return {"tasks": removal.with_removed_tasks_kept_empty(c, with_named_task(c, retries.after_failure(c)))}
+    assert task.unpushed, "push_awaited has seen it"
+    since_ms = task.unpushed.since_ms if task.unpushed.cause == PushCause.REFUSED else c.now_ms
+    unpushed = replace(task.unpushed, cause=PushCause.REFUSED.value, reason=sent.reason, since_ms=since_ms)
+    return {"tasks": with_named_task(c, replace(task, unpushed=unpushed))}

@@ -1,10 +1,8 @@
-"""Finished tasks leave the board after the retention period. Statechart 6 adds these rules.
+"""Removes finished tasks after the retention period. ``swoosh.removed_tasks`` says what stays of one.
 
-``swoosh.removed_tasks`` says what stays of one. It is never opened again, since no agent could know what to do. So a
-step about one task either needs an unfinished one, or has the guard ``task_kept``. A step that changes tasks besides
-its own passes its result through ``still_removed``.
-
-This is the same region as tasks.py.
+A removed task is never opened again, since no agent could know what to do. So a step about one task either needs an
+unfinished one, or has the guard ``task_kept``. An effect that may change other tasks too passes its result through
+``with_removed_tasks_kept_empty``.
 """
 
 from __future__ import annotations
@@ -19,7 +17,8 @@ from swoosh import limits, retention
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.hlc import time_text
 from swoosh.inputs import Inputs, check_distinct
-from swoosh.regions import merges, tasks
+from swoosh.regions.board.fields import check_ids
+from swoosh.regions.board.tasks import no_such_task, with_tasks
 from swoosh.removed_tasks import refusal_text, remains
 from swoosh.state import BoardTask, Tasks
 
@@ -28,35 +27,35 @@ from swoosh.state import BoardTask, Tasks
 
 @inputs
 class OldTasks(Inputs, frozen=True):
-    """The finished tasks to remove. ``archived`` says that the archive has them as they are now."""
+    """Lists the finished tasks to remove. ``archived`` says that the archive has them as they are now."""
 
     tasks: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.REMOVED_TASKS_MAX)]
     archived: bool = False
 
     def __post_init__(self) -> None:
-        tasks.check_ids("tasks", *self.tasks)
+        check_ids("tasks", *self.tasks)
         check_distinct("tasks", self.tasks)
 
 
 def removable(board: Tasks) -> Iterator[tuple[str, BoardTask]]:
-    """The tasks that may leave once their ``since_ms`` is older than the period, without a walk over the others."""
-    answered = _answered(board)
-    return (each for each in board.entries.where(_has_ended) if not _still_needed(*each, board, answered))
+    """Yield the tasks that may be removed once their ``since_ms`` is older than the period. This skips the others."""
+    answered = _named_in_rebuild_answers(board)
+    return (each for each in board.entries.where(_has_ended) if not _why_still_needed(*each, board, answered))
 
 
 def _has_ended(task: BoardTask) -> bool:
-    """Whether a task that is not removed is finished. A caller's result without a commit awaits no merge."""
+    """Say whether a task is finished and not removed yet. A caller's result without a commit awaits no merge."""
     return not task.removed and (task.is_finished or (task.is_completed_by_caller and not task.commit))
 
 
-def _answered(board: Tasks) -> set[str]:
-    """The tasks about which a person has decided for the next rebuild of the target."""
+def _named_in_rebuild_answers(board: Tasks) -> set[str]:
+    """Return the tasks about which a person has decided for the next rebuild of the target."""
     following = board.queue.following if board.queue else None
     return {each.task for each in following.answers} if following else set()
 
 
-def _still_needed(name: str, task: BoardTask, board: Tasks, answered: set[str]) -> str | None:
-    """Why a task that has ended must stay whole for now."""
+def _why_still_needed(name: str, task: BoardTask, board: Tasks, answered: set[str]) -> str | None:
+    """Say why a task that has ended must stay whole for now. Return None if it need not."""
     if task.open_pull_request:
         return "its pull request is open"
     if name in answered:
@@ -75,14 +74,14 @@ def tasks_expired(c: Context) -> Verdict:
         return refused(f"{c.project} keeps everything; an admin can set a period with `swoosh retention`")
     if policy.archive and not c.inputs.archived:
         return refused(f"the tasks of {c.project} must be archived before they are removed")
-    answered = _answered(board)
+    answered = _named_in_rebuild_answers(board)
     for name in c.inputs.tasks:
         task = board.entries.get(name)
         if task is None:
-            return tasks._no_task(name)
+            return no_such_task(name)
         if not _has_ended(task):
             return refused(f"task {name} is {'already removed' if task.removed else f'{task.state}, and not finished'}")
-        if why := _still_needed(name, task, board, answered):
+        if why := _why_still_needed(name, task, board, answered):
             return refused(f"task {name} stays, because {why}")
         if task.since_ms + policy.period_ms > c.now_ms:
             return refused(f"task {name} stays until {time_text(task.since_ms + policy.period_ms)}")
@@ -92,7 +91,8 @@ def tasks_expired(c: Context) -> Verdict:
 @effect
 def remove_tasks(c: Context) -> Mapping[str, Any]:
     """Keep only the ids, outcomes and commits of the tasks."""
-    return tasks._put(c, ((name, remains(c.regions.tasks.entries[name])) for name in c.inputs.tasks))
+    board = c.regions.tasks
+    return {"tasks": with_tasks(board, ((name, remains(board.entries[name])) for name in c.inputs.tasks))}
 
 
 # --- removed tasks stay removed ---------------------------------------------------------------------------------------
@@ -108,16 +108,12 @@ def task_kept(c: Context) -> Verdict:
     return passed("no removed task is named")
 
 
-def still_removed(c: Context, changed: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The result of an effect, in which removed tasks have gained no text. One that it has opened is dropped."""
-    board = changed["tasks"]
-    touched = (each for each in board.entries.changes_since(c.regions.tasks.entries) if each[1].removed)
-    kept = [(name, remains(task if task.is_finished else replace(task, state="DROPPED"))) for name, task in touched]
-    return {"tasks": replace(board, entries=board.entries.update(kept))}
-
-
-@effect
-def reset_target_v2(c: Context) -> Mapping[str, Any]:
-    """Record the target's commit and the discarded tip. Open or drop the named tasks that are merged or accepted.
-    Removed ones are always dropped."""
-    return still_removed(c, merges.reset_target(c))
+def with_removed_tasks_kept_empty(c: Context, board: Tasks) -> Tasks:
+    """Return the board that an effect has made, without any text that it gave to removed tasks. A removed task that
+    the effect has opened is dropped instead."""
+    emptied = [
+        (name, remains(task if task.is_finished else replace(task, state="DROPPED")))
+        for name, task in board.entries.changes_since(c.regions.tasks.entries)
+        if task and task.removed
+    ]
+    return with_tasks(board, emptied)

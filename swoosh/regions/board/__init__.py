@@ -1,0 +1,37 @@
+"""The board is the region ``tasks``, from which agents take work on a repository, one task at a time.
+
+    OPEN → CLAIMED → DONE → ACCEPTED → MERGED
+      ↑       └────────┴───────┘  A task is opened again if it is given back or rejected, or if its merge fails.
+
+A task needs no council, plan or window, and whoever has the role ``agent`` may work. A task that fails too often is
+STUCK until a person opens it again.
+
+Each file has the inputs, guards and effects of one subject. ``fields`` and ``tasks`` have what most of them need.
+Importing this package registers all of them.
+"""
+
+from swoosh.regions.board import (  # noqa: F401
+    adding,
+    attempts,
+    checks,
+    claims,
+    editing,
+    following,
+    forge_events,
+    merge_warnings,
+    merges,
+    messages,
+    pools,
+    pull_requests,
+    pushes,
+    questions,
+    removal,
+    retries,
+    returns,
+    settings,
+    stopping,
+    submissions,
+    target,
+    usage,
+    verdicts,
+)

@@ -1,0 +1,211 @@
+"""Adds tasks to the board. They come from people, plan files, issues and agents.
+
+A task from a plan file names its ``origin``, so that it can follow the file. One from an issue keeps the issue's labels
+and priority. The tasks that agents add are counted and limited.
+
+A task's acceptance command must fail before the work and pass after it. Runners execute it, so a task gets one only
+from a step that contains the command and that an operator has signed.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Annotated, Any
+
+from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import asdict, replace
+
+from swoosh import limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.guards import signed_by_operator
+from swoosh.inputs import Inputs, Text, Word, check_distinct
+from swoosh.regions.board import dependencies
+from swoosh.regions.board.fields import (
+    Body,
+    Dependencies,
+    Labels,
+    OptionalWord,
+    Order,
+    Path,
+    Paths,
+    Priority,
+    Source,
+    check_ids,
+)
+from swoosh.regions.board.tasks import with_tasks
+from swoosh.state import PRIORITY_NORMAL, BoardTask, Goal, IssueDetails, PlanOrigin, Tasks
+
+
+class NewOrigin(Inputs, frozen=True):
+    """Names the plan file that a task comes from. ``PlanOrigin`` explains the fields."""
+
+    file: Path
+    digest: OptionalWord = ""
+    phase: OptionalWord = ""
+    withdrawn: bool = False
+
+
+class NewIssueDetails(Inputs, frozen=True):
+    """Gives the labels and the priority of a task's issue. They only inform."""
+
+    labels: Annotated[tuple[Word, ...], Meta(max_length=limits.ISSUE_LABELS_MAX)] = ()
+    priority: Word | None = None
+
+
+class NewTask(Inputs, frozen=True):
+    """Describes a task to add. ``BoardTask`` explains the fields.
+
+    With ``goal``, the task asks for a plan. With ``auto_accept``, that plan needs no approval.
+    """
+
+    id: str
+    title: Text
+    text: Body = ""
+    after: Dependencies = ()
+    priority: Priority = PRIORITY_NORMAL
+    labels: Labels = ()
+    files: Paths = ()
+    source: Source = ""
+    outside: bool = False
+    order: Order | None = None
+    origin: NewOrigin | None = None
+    goal: bool = False
+    auto_accept: bool = False
+    issue: NewIssueDetails | None = None
+    acceptance: Text | UnsetType = UNSET
+
+    def __post_init__(self) -> None:
+        check_ids("id", self.id)
+        check_ids("after", *self.after)
+        check_distinct("after", self.after)
+        if self.auto_accept and not self.goal:
+            raise ValueError("auto_accept: name it only together with goal")
+        if self.acceptance and self.goal:
+            raise ValueError("acceptance: leave it out for a goal, whose result is a plan")
+
+
+@inputs
+class TasksWithCommands(Inputs, frozen=True):
+    """Lists the tasks to add to the board. They may depend on each other."""
+
+    tasks: Annotated[tuple[NewTask, ...], Meta(min_length=1, max_length=limits.MEMBERS_MAX)]
+
+    def __post_init__(self) -> None:
+        check_distinct("tasks", tuple(task.id for task in self.tasks))
+
+
+@guard
+def tasks_fit_v2(c: Context) -> Verdict:
+    """Reads the board; refuses an id that is taken, an unknown dependency, a dependency cycle, and too many unfinished
+    tasks."""
+    new = c.inputs.tasks
+    faults = describe_clashes(c.regions.tasks, [(task.id, task.after) for task in new])
+    faults += describe_overflow(c, len(new))
+    return refused(*faults) if faults else passed(f"{len(new)} new tasks")
+
+
+def describe_clashes(board: Tasks, new: Sequence[tuple[str, tuple[str, ...]]]) -> list[str]:
+    """Say why tasks with these ids and dependencies cannot be added, however much room the board has."""
+    graph, counts = dict(new), Counter(name for name, _ in new)
+    taken = (name for name in graph if name in board.entries or counts[name] > 1)
+    faults = [f"there already is a task {name}; choose another id" for name in taken]
+    faults += dependencies.describe_unknown(graph, board.entries)
+    if blocked := dependencies.blocked_by_cycles(graph):
+        faults.append(f"tasks wait for each other: {', '.join(blocked)}")
+    return faults
+
+
+def describe_overflow(c: Context, more: int) -> list[str]:
+    """Return one sentence if the board has no room for this many more unfinished tasks, and otherwise none.
+
+    Since statechart 6, the tasks that WHOOSH's callers have completed do not count. The guards that call this function
+    have kept their names, because callers react to those.
+    """
+    board = c.regions.tasks
+    if not more or len(board.entries) + more <= limits.TASKS_MAX:
+        return []
+    count = board.count_against_limit if c.chart_version >= 6 else board.unfinished_count
+    if count + more <= limits.TASKS_MAX:
+        return []
+    return [
+        f"the board has {count} unfinished tasks and may have {limits.TASKS_MAX}; "
+        f"add these {more} when some are merged or dropped"
+    ]
+
+
+@guard
+def follow_ups_allowed(c: Context) -> Verdict:
+    """Reads the board's rules; refuses tasks from an agent if they exceed the project's limit on follow-up tasks, are
+    goals, or claim to come from a plan."""
+    board, new = c.regions.tasks, c.inputs.tasks
+    if not _is_signed_by_agent(c):
+        return passed("no agent adds them")
+    if any(task.goal or task.origin for task in new):
+        return refused("an agent can add only ordinary tasks; leave out goal and origin")
+    added, most = board.follow_ups or 0, board.rules.follow_ups
+    if most is not UNSET and added + len(new) > most:
+        return refused(
+            f"the limit on tasks from agents is {most}, and they have added {added}; "
+            "name further work in your summary. A person can allow more with `swoosh up --follow-ups`"
+        )
+    return passed(f"tasks from agents so far: {added}")
+
+
+def _is_signed_by_agent(c: Context) -> bool:
+    """Say whether the signer has only an agent's rights. Nodes add the tasks of forges and of WHOOSH's callers."""
+    return c.signer == c.principal and not {"operator", "proposer:*", "proposer:execution"} & set(c.roles)
+
+
+@guard
+def acceptance_from_operator(c: Context) -> Verdict:
+    """Reads the signer; refuses to set, change or remove an acceptance command unless an operator signs."""
+    named = [each.id for each in c.inputs.tasks if each.acceptance is not UNSET]
+    if not named:
+        return passed("no acceptance command is named")
+    if not signed_by_operator(c):
+        return refused(
+            f"only an operator can set the acceptance command of task {named[0][:80]}; leave it out, or suggest it in "
+            "the task's text"
+        )
+    return passed("an operator names the acceptance commands")
+
+
+@effect
+def add_tasks_v3(c: Context) -> Mapping[str, Any]:
+    """Put the tasks on the board. If an agent adds them, count them and record that agent in each."""
+    board = c.regions.tasks
+    new = [(sent.id, _board_task(sent, c.now_ms)) for sent in c.inputs.tasks]
+    if _is_signed_by_agent(c):
+        new = [(name, replace(task, added_by=c.principal)) for name, task in new]
+        board = replace(board, follow_ups=(board.follow_ups or 0) + len(new))
+    return {"tasks": with_new_tasks(board, new, c.now_ms)}
+
+
+def _board_task(sent: NewTask, now_ms: int) -> BoardTask:
+    return BoardTask(
+        title=sent.title,
+        text=sent.text,
+        after=sent.after,
+        priority=stored_priority(sent.priority),
+        labels=sent.labels or UNSET,
+        files=sent.files or UNSET,
+        source=sent.source,
+        outside=sent.outside,
+        order=sent.order or UNSET,
+        origin=PlanOrigin(**asdict(sent.origin)) if sent.origin else UNSET,
+        goal=Goal(sent.auto_accept) if sent.goal else UNSET,
+        issue=IssueDetails(now_ms, sent.issue.labels, sent.issue.priority) if sent.issue else UNSET,
+        acceptance=sent.acceptance,
+    )
+
+
+def stored_priority(priority: int) -> int | UnsetType:
+    """Return a priority as a task stores it. The normal one is left out."""
+    return UNSET if priority == PRIORITY_NORMAL else priority
+
+
+def with_new_tasks(board: Tasks, new: Iterable[tuple[str, BoardTask]], now_ms: int) -> Tasks:
+    """Return the board with these tasks added, and numbered in their order."""
+    numbered = enumerate(new, len(board.entries) + 1)
+    return with_tasks(board, ((name, replace(task, number=n, since_ms=now_ms)) for n, (name, task) in numbered))

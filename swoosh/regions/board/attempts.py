@@ -1,0 +1,216 @@
+"""Keeps the records of attempts. An attempt is one run of one agent on one task, as its worker or as its reviewer.
+
+The step that ends a claim also records its attempt. Reviews are recorded by a step of their own, and so is the late
+report of an agent that has lost its claim.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec import UNSET, UnsetType
+from msgspec.structs import replace
+
+from swoosh import budgets, limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.inputs import Count, Inputs, OptionalText, Word, check_hashes, check_member
+from swoosh.regions.board.fields import Amount, OptionalWord, check_commits
+from swoosh.regions.board.messages import with_messages_read
+from swoosh.regions.board.tasks import authors_with_owner, named_task, no_such_task, with_named_task
+from swoosh.regions.board.usage import UsageReport, with_usage_added
+from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Tasks, Usage, UsageTotal
+
+REASON_CHARS_KEPT = 300
+"""The record of an attempt keeps this much of a reason. The task's ``reasons`` and the log have all of it."""
+
+
+class AttemptReport(Inputs, frozen=True):
+    """Holds what an agent says about its attempt. ``Attempt`` explains most fields.
+
+    ``wrote`` is false if the agent has changed nothing. ``messages`` is the number of the task's messages that it has
+    received. An agent that leaves that out may submit with unread ones.
+    """
+
+    number: Count
+    base: str = ""
+    merges: Count = 0
+    wrote: bool = True
+    usage: UsageReport = UsageReport()
+    transcript: str = ""
+    messages: Count | None = None
+    kind: OptionalWord = ""
+
+    def __post_init__(self) -> None:
+        if self.base:
+            check_commits("base", self.base)
+        if self.transcript:
+            check_hashes("transcript", self.transcript)
+
+
+# --- ending the attempt that has the claim ----------------------------------------------------------------------------
+
+
+@guard
+def attempt_current(c: Context) -> Verdict:
+    """Reads the claim; refuses a report about an earlier attempt, or about another agent's attempt."""
+    report, task = c.inputs.attempt, c.regions.tasks.entries.get(c.inputs.task)
+    if report is not None and task is not None and (report.number, c.principal) != (task.claims, task.owner):
+        return refused(
+            f"attempt {report.number} at task {c.inputs.task} is not one that you have now; "
+            "report it with TASK_ATTEMPT_RECORDED"
+        )
+    return passed("it is about the present attempt")
+
+
+def record_of_claim(c: Context, outcome: str, *, cause: str = "", reason: str = "") -> Attempt:
+    """Return the record of the attempt that has the claim on the named task, and that ends now."""
+    task = named_task(c)
+    return Attempt(
+        number=task.claims,
+        role="work",
+        agent=task.agent,
+        owner=task.owner,
+        outcome=outcome,
+        started_ms=task.since_ms,
+        ended_ms=c.now_ms,
+        cause=cause,
+        reason=reason[:REASON_CHARS_KEPT],
+        usage=task.so_far or Usage(),
+    )
+
+
+def with_attempt_ended(c: Context, task: BoardTask, attempt: Attempt, report: AttemptReport | None) -> Tasks:
+    """Return the board with ``task`` in the place of the named one, and with the record of the attempt that ends now.
+
+    The agent's report completes the record. The usage that no heartbeat has reported is added.
+    """
+    if report is not None:
+        attempt = _with_report(attempt, report)
+        task = with_messages_read(task, report.messages or 0)
+    unreported = replace(budgets.total_of(attempt), usage=budgets.growth(task.so_far or Usage(), attempt.usage))
+    ended = replace(task, attempts=attempts_with(task, attempt), so_far=UNSET, request=UNSET)
+    return with_usage_added(c, ended, unreported, c.now_ms)
+
+
+def with_attempt_interrupted(c: Context, task: BoardTask, reason: str) -> Tasks:
+    """Return the board with ``task`` in the place of the named one. If that was claimed, record that its attempt was
+    stopped."""
+    before = named_task(c)
+    if before.state != "CLAIMED":
+        return with_named_task(c, task)
+    attempt = record_of_claim(c, "interrupted", cause="stopped", reason=reason)
+    return with_attempt_ended(c, replace(task, authors=authors_with_owner(before)), attempt, None)
+
+
+# --- reviews and late reports -----------------------------------------------------------------------------------------
+
+
+@inputs
+class PastAttempt(Inputs, frozen=True):
+    """Reports a review, or an attempt whose claim has already ended."""
+
+    task: str
+    role: str
+    agent: Word
+    outcome: str
+    started_ms: Amount
+    attempt: AttemptReport
+    cause: str = ""
+    reason: OptionalText = ""
+
+    def __post_init__(self) -> None:
+        check_member("role", self.role, AttemptRole)
+        check_member("outcome", self.outcome, AttemptOutcome)
+        if self.cause:
+            check_member("cause", self.cause, AttemptCause)
+
+
+@guard
+def attempt_past(c: Context) -> Verdict:
+    """Reads the task; refuses an attempt that still has its claim, that never began, or that was another agent's."""
+    sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(sent.task)
+    number = sent.attempt.number
+    if not 0 < number <= task.claims - (task.state == "CLAIMED"):
+        return refused(f"attempt {number} at task {sent.task} has not ended; end it with TASK_DONE or TASK_RETURNED")
+    if sent.role == "work":
+        recorded = _work_attempt(task, number)
+        if not (recorded.owner == c.principal if recorded else task.is_written_by(c.principal)):
+            return refused(f"attempt {number} at task {sent.task} was not yours; report only your own")
+        if recorded and recorded.outcome != "interrupted":
+            return refused(f"attempt {number} at task {sent.task} is already recorded as {recorded.outcome}")
+    return passed(f"attempt {number} has ended")
+
+
+@effect
+def record_attempt_v2(c: Context) -> Mapping[str, Any]:
+    """Add the record of a review, or complete that of an attempt which was interrupted, and add its usage.
+
+    A worker that has changed something is an author, however its claim has ended.
+    """
+    task, sent, report = named_task(c), c.inputs, c.inputs.attempt
+    if sent.role == "work" and report.wrote:
+        task = replace(task, authors={c.principal: report.number, **(task.authors or {})})
+    recorded = _work_attempt(task, report.number) if sent.role == "work" else None
+    if recorded:
+        attempt = _with_report(replace(recorded, cause=sent.cause or recorded.cause), report)
+        records, more = attempts_replacing(task, recorded, attempt), _usage_correction(recorded, attempt)
+    else:
+        attempt = Attempt(
+            number=report.number,
+            role=sent.role,
+            agent=sent.agent,
+            owner=c.principal,
+            outcome=sent.outcome,
+            started_ms=sent.started_ms,
+            ended_ms=c.now_ms,
+            cause=sent.cause,
+            reason=sent.reason[:REASON_CHARS_KEPT],
+        )
+        attempt = _with_report(attempt, report)
+        records, more = attempts_with(task, attempt), budgets.total_of(attempt)
+    return {"tasks": with_usage_added(c, replace(task, attempts=records), more, attempt.ended_ms)}
+
+
+def _usage_correction(old: Attempt, new: Attempt) -> UsageTotal:
+    """Return what to add to totals that count an attempt as ``old``, so that they count it as ``new``."""
+    before, after = budgets.total_of(old), budgets.total_of(new)
+    return UsageTotal(
+        budgets.growth(old.usage, new.usage),
+        without_tokens=after.without_tokens - before.without_tokens,
+        without_cost=after.without_cost - before.without_cost,
+    )
+
+
+# --- a task's list of records -----------------------------------------------------------------------------------------
+
+
+def attempts_with(task: BoardTask, attempt: Attempt) -> tuple[Attempt, ...]:
+    """Return the task's latest records, ending with this one."""
+    return (*(task.attempts or ()), attempt)[-limits.ATTEMPTS_KEPT :]
+
+
+def attempts_replacing(task: BoardTask, old: Attempt, new: Attempt) -> tuple[Attempt, ...]:
+    """Return the task's records with ``new`` in the place of ``old``."""
+    return tuple(new if each is old else each for each in task.attempts or ())
+
+
+def attempts_after_rejection(task: BoardTask, outcome: str, reason: str) -> tuple[Attempt, ...] | UnsetType:
+    """Return the task's records after its submission was turned down. The attempt that made it gets this outcome."""
+    last = task.ended_claim
+    if last is None or last.outcome != "submitted":
+        return task.attempts
+    return attempts_replacing(task, last, replace(last, outcome=outcome, reason=reason[:REASON_CHARS_KEPT]))
+
+
+def _work_attempt(task: BoardTask, number: int) -> Attempt | None:
+    return next((each for each in task.attempts or () if (each.role, each.number) == ("work", number)), None)
+
+
+def _with_report(attempt: Attempt, report: AttemptReport) -> Attempt:
+    used = budgets.larger(attempt.usage, report.usage.usage)
+    return replace(
+        attempt, base=report.base, merges=report.merges, usage=used, transcript=report.transcript, kind=report.kind
+    )

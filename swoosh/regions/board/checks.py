@@ -1,0 +1,135 @@
+"""Records the checks that mergers run.
+
+A merger records each check before it acts on the result, so that another merger can go on where it has stopped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from msgspec import Meta
+from msgspec.structs import replace
+
+from swoosh import limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.hashing import is_commit
+from swoosh.inputs import Inputs, OptionalText, check_distinct, check_hashes, check_member
+from swoosh.regions.board.fields import check_commits, check_ids
+from swoosh.regions.board.tasks import with_tasks
+from swoosh.state import Check, CheckOutcome, CheckPurpose, MergeQueue, RunningCheck, Tasks
+
+MACHINE_CHARS_MAX = 32
+
+Duration = Annotated[int, Meta(ge=0, le=limits.DURATION_MS_MAX)]
+
+
+@inputs
+class CheckStart(Inputs, frozen=True):
+    """Says what is being checked, and after what time the check is stopped."""
+
+    purpose: str
+    timeout_ms: Duration
+    tasks: Annotated[tuple[str, ...], Meta(max_length=limits.MERGE_BATCH_MAX)] = ()
+
+    def __post_init__(self) -> None:
+        check_member("purpose", self.purpose, CheckPurpose)
+        check_ids("tasks", *self.tasks)
+
+
+@effect
+def start_check(c: Context) -> Mapping[str, Any]:
+    """Record what is being checked."""
+    board, sent = c.regions.tasks, c.inputs
+    running = RunningCheck(sent.purpose, sent.tasks, c.now_ms, c.now_ms + sent.timeout_ms)
+    return {"tasks": replace(board, queue=replace(board.queue or MergeQueue(), running=running))}
+
+
+class CheckedSubmission(Inputs, frozen=True):
+    """Names a task, and the commit of it that a check has included."""
+
+    task: str
+    commit: str
+
+    def __post_init__(self) -> None:
+        check_ids("task", self.task)
+        check_commits("commit", self.commit)
+
+
+@inputs
+class CheckReport(Inputs, frozen=True):
+    """Reports how the commands ``setup`` and ``command`` have ended on a tree.
+
+    ``submissions`` are those that were merged into the target for it. ``failure`` is the end of the output, if the
+    commands failed. ``Check`` explains the other fields.
+    """
+
+    purpose: str
+    tree: str
+    outcome: str
+    command: OptionalText = ""
+    setup: OptionalText = ""
+    submissions: Annotated[tuple[CheckedSubmission, ...], Meta(max_length=limits.MERGE_BATCH_MAX)] = ()
+    duration_ms: Duration = 0
+    output: str = ""
+    failure: OptionalText = ""
+    machine: Annotated[str, Meta(max_length=MACHINE_CHARS_MAX)] = ""
+
+    def __post_init__(self) -> None:
+        check_member("purpose", self.purpose, CheckPurpose)
+        check_member("outcome", self.outcome, CheckOutcome)
+        check_distinct("submissions", tuple(each.task for each in self.submissions))
+        if not is_commit(self.tree):
+            raise ValueError(f"tree: expected the 40 or 64 lower-case hex digits of a git tree, got {self.tree[:80]!r}")
+        if self.output:
+            check_hashes("output", self.output)
+
+
+@guard
+def check_current(c: Context) -> Verdict:
+    """Reads the board's rules; refuses a result unless it comes from the project's current setup command and check."""
+    rules, sent = c.regions.tasks.rules, c.inputs
+    if (sent.command, sent.setup) != (rules.check, rules.setup or ""):
+        return refused("the project has another check or setup command by now; read the rules, and check again")
+    return passed(f"the check has the outcome {sent.outcome} on the tree {sent.tree}")
+
+
+@effect
+def record_check(c: Context) -> Mapping[str, Any]:
+    """Add the check to the latest ones, and to those of each task whose accepted commit it has included."""
+    return {"tasks": with_check(c.regions.tasks, c.inputs, c.now_ms)}
+
+
+def with_check(board: Tasks, sent: CheckReport, now_ms: int) -> Tasks:
+    """Return the board after a check has ended. It is flaky if it has passed where it failed the time before."""
+    queue, rules, has_passed = board.queue or MergeQueue(), board.rules.check_hash, sent.outcome == CheckOutcome.PASSED
+    alike = [each for each in queue.checks if (each.tree, each.rules, each.machine) == (sent.tree, rules, sent.machine)]
+    check = Check(
+        number=queue.checks[-1].number + 1 if queue.checks else 1,
+        purpose=sent.purpose,
+        tree=sent.tree,
+        rules=rules,
+        outcome=sent.outcome,
+        tasks=len(sent.submissions),
+        ended_ms=now_ms,
+        duration_ms=sent.duration_ms,
+        output=sent.output,
+        machine=sent.machine,
+        flaky=has_passed and bool(alike) and not alike[-1].passed,
+    )
+    failure = "" if has_passed else sent.failure
+    queue = replace(
+        queue,
+        checks=(*queue.checks, check)[-limits.CHECKS_KEPT :],
+        running=None,
+        flaky=queue.flaky + check.flaky,
+        target_failure=failure if sent.purpose == CheckPurpose.TARGET else queue.target_failure,
+    )
+    own_failure = failure if check.tasks == 1 else ""  # the failure of a batch may be that of any of its tasks
+    checked = []
+    for each in sent.submissions:
+        task = board.entries.get(each.task)
+        if task and (task.state, task.commit) == ("ACCEPTED", each.commit):
+            checks = (*(task.checks or ()), check)[-limits.TASK_CHECKS_KEPT :]
+            checked.append((each.task, replace(task, checks=checks, check_failure=own_failure or task.check_failure)))
+    return with_tasks(replace(board, queue=queue), checked)

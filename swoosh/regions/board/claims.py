@@ -1,0 +1,144 @@
+"""Lets an agent claim a task, and keep it while it works.
+
+A claim lasts until a time that its owner extends with heartbeats. Whoever claims a task becomes one of its authors.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swoosh import budgets
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.inputs import Count, Inputs, OptionalText, Text, Word
+from swoosh.regions.board.fields import Lease
+from swoosh.regions.board.messages import with_messages_read
+from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, reasons_with, with_named_task
+from swoosh.regions.board.usage import UsageReport, with_usage_added
+from swoosh.state import Usage, UsageTotal
+
+# --- claiming ---------------------------------------------------------------------------------------------------------
+
+
+@inputs
+class TaskClaim(Inputs, frozen=True):
+    """Names the task and the agent, and says how long the claim lasts unless it is extended."""
+
+    task: str
+    agent: Word
+    lease_ms: Lease
+
+
+@guard
+def task_ready(c: Context) -> Verdict:
+    """Reads the task and its dependencies; refuses if it is not open, or still waits for another task."""
+    name, tasks = c.inputs.task, c.regions.tasks.entries
+    task = tasks.get(name)
+    if task is None:
+        return no_such_task(name)
+    if task.state != "OPEN":
+        by = f" by {task.agent}" if task.state == "CLAIMED" else ""
+        return refused(f"task {name} is {task.state}{by}; choose an open one")
+    if missing := task.waits_for(tasks):
+        return refused(f"task {name} waits for {', '.join(missing)}; choose one that waits for none")
+    return passed(f"task {name} is open")
+
+
+@effect
+def take_task_v2(c: Context) -> Mapping[str, Any]:
+    """Record the claim, and its owner as an author. The task no longer waits for anything.
+
+    The branch and the commit of an earlier attempt stay, so that the work can go on from there.
+    """
+    task = named_task(c)
+    claimed = replace(
+        moved_to(task, "CLAIMED", c.now_ms),
+        owner=c.principal,
+        agent=c.inputs.agent,
+        expires_ms=c.now_ms + c.inputs.lease_ms,
+        claims=task.claims + 1,
+        authors={c.principal: task.claims + 1, **(task.authors or {})},
+        note="",
+        wait=UNSET,
+        holds=UNSET,
+        remarks=UNSET,
+    )
+    return {"tasks": with_named_task(c, claimed)}
+
+
+# --- heartbeats -------------------------------------------------------------------------------------------------------
+
+
+@inputs
+class Heartbeat(Inputs, frozen=True):
+    """Extends a claim. It may say how the work goes, what the attempt has used, and how many messages it has had.
+
+    ``withdraws`` says that the agent no longer waits for an answer to its request.
+    """
+
+    task: str
+    lease_ms: Lease
+    note: OptionalText = ""
+    usage: UsageReport = UsageReport()
+    messages: Count = 0
+    withdraws: bool = False
+
+
+@guard
+def task_held(c: Context) -> Verdict:
+    """Reads the task; refuses anyone but the agent that claimed it. After the claim expires, that agent may continue
+    until the task is returned."""
+    name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(name)
+    if task.state != "CLAIMED" or task.owner != c.principal:
+        by = f" by {task.agent}" if task.state == "CLAIMED" else ""
+        return refused(f"task {name} is {task.state}{by}, not claimed by you; claim a task before you work on it")
+    return passed(f"{task.agent} has task {name}")
+
+
+@effect
+def extend_claim_v2(c: Context) -> Mapping[str, Any]:
+    """Extend the claim from now, and record what the heartbeat reports. Add the usage that is new."""
+    task, sent = named_task(c), c.inputs
+    renewed = replace(task, expires_ms=c.now_ms + sent.lease_ms, note=sent.note or task.note)
+    renewed = with_messages_read(renewed, sent.messages)
+    if sent.withdraws and task.open_request:
+        renewed = replace(renewed, request=replace(task.open_request, withdrawn=True))
+    before = task.so_far or Usage()
+    so_far = budgets.larger(before, sent.usage.usage)
+    if so_far == before:
+        return {"tasks": with_named_task(c, renewed)}
+    more = UsageTotal(budgets.growth(before, so_far))
+    return {"tasks": with_usage_added(c, replace(renewed, so_far=so_far), more, c.now_ms)}
+
+
+# --- another try within the same claim --------------------------------------------------------------------------------
+
+
+@inputs
+class FailedTry(Inputs, frozen=True):
+    """Says why the work goes back to the agent that still has the task."""
+
+    task: str
+    reason: Text
+
+
+@guard
+def another_try_left(c: Context) -> Verdict:
+    """Reads the task's failures; refuses if this is its last try."""
+    board, name = c.regions.tasks, c.inputs.task
+    if name in board.entries and board.entries[name].failures + 1 >= board.rules.tries:
+        return refused(f"this was the last try of task {name}; give it back with TASK_RETURNED")
+    return passed(f"task {name} has another try")
+
+
+@effect
+def count_failed_try(c: Context) -> Mapping[str, Any]:
+    """Count a failure, and keep its reason. The claim stays as it is."""
+    task = named_task(c)
+    failed = replace(task, failures=task.failures + 1, reasons=reasons_with(task, c.inputs.reason))
+    return {"tasks": with_named_task(c, failed)}

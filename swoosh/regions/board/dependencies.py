@@ -1,0 +1,57 @@
+"""Follows the dependencies between tasks, and finds cycles in them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from swoosh.state import BoardTask
+
+Graph = Mapping[str, tuple[str, ...]]
+"""Maps the id of each task to the ids of the tasks that it comes after."""
+
+
+def depends_on(tasks: Mapping[str, BoardTask], name: str, other: str) -> bool:
+    """Say whether the task ``name`` is ``other``, or comes after it, directly or through further tasks."""
+    found, waiting = {name}, [name]
+    while waiting:
+        for each in tasks[waiting.pop()].after:
+            if each not in found:
+                found.add(each)
+                waiting.append(each)
+    return other in found
+
+
+def describe_unknown(graph: Graph, tasks: Mapping[str, BoardTask]) -> list[str]:
+    """Return a sentence for each dependency that is neither in the graph nor among the board's tasks."""
+    return [
+        f"task {name} waits for {other[:80]}, which is not on the board"
+        for name, others in graph.items()
+        for other in others
+        if other not in graph and other not in tasks
+    ]
+
+
+def blocked_by_cycles(graph: Graph) -> list[str]:
+    """Return the tasks that can never begin, because they are in a cycle or wait for one. This takes linear time."""
+    missing = {name: sum(other in graph for other in others) for name, others in graph.items()}
+    dependents: dict[str, list[str]] = {}
+    for name, others in graph.items():
+        for other in others:
+            dependents.setdefault(other, []).append(name)
+    free = [name for name, count in missing.items() if not count]
+    while free:
+        for name in dependents.get(free.pop(), ()):
+            missing[name] -= 1
+            if not missing[name]:
+                free.append(name)
+    return sorted(name for name, count in missing.items() if count)
+
+
+def with_ancestors(graph: Graph, tasks: Mapping[str, BoardTask]) -> Graph:
+    """Return the graph together with the dependencies of every task on the board to which it leads."""
+    found, waiting = dict(graph), [other for others in graph.values() for other in others]
+    while waiting:
+        if (name := waiting.pop()) not in found:
+            found[name] = tasks[name].after
+            waiting += found[name]
+    return found

@@ -1,0 +1,152 @@
+"""Changes tasks that are on the board already, so that they follow their plan file or their issue.
+
+What a task asks for can change only while nobody works on it, because the work follows the text.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import asdict, replace
+
+from swoosh import limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.inputs import Inputs, OptionalText, Text, check_distinct
+from swoosh.regions.board import adding, dependencies, usage
+from swoosh.regions.board.fields import AFTER_MAX, Body, Dependencies, Labels, Order, Paths, Priority
+from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, reopened, with_named_task, with_tasks
+from swoosh.state import BoardTask, PlanOrigin
+
+# --- editing the text of one task -------------------------------------------------------------------------------------
+
+
+@inputs
+class EditedTask(Inputs, frozen=True):
+    """Gives a task's new title and text. Without ``issue``, the task keeps the labels and the priority of its issue."""
+
+    task: str
+    title: Text
+    text: Body = ""
+    outside: bool = False
+    issue: adding.NewIssueDetails | None = None
+
+
+@guard
+def task_unbegun(c: Context) -> Verdict:
+    """Reads the task; refuses if somebody is working on it or has done it, since that work follows the present text."""
+    name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(name)
+    if task.state not in ("OPEN", "STUCK"):
+        return refused(f"task {name} is {task.state}; its text can change only while it is open")
+    return passed(f"task {name} is {task.state}")
+
+
+@effect
+def edit_task_v2(c: Context) -> Mapping[str, Any]:
+    """Replace the title and the text, and the details of the issue if the task has some."""
+    task, sent = named_task(c), c.inputs
+    edited = replace(task, title=sent.title, text=sent.text, outside=sent.outside)
+    if task.issue and sent.issue:
+        issue = replace(task.issue, labels=sent.issue.labels, priority=sent.issue.priority)
+        edited = usage.held_to_budget(replace(edited, issue=issue), c.regions.tasks.rules, c.now_ms)
+    return {"tasks": with_named_task(c, edited)}
+
+
+# --- revising several tasks -------------------------------------------------------------------------------------------
+
+
+class Revision(Inputs, frozen=True):
+    """Describes the changes to one task. A field that is left out stays as it is.
+
+    ``drop`` and ``reopen`` give the reason for doing so. An empty ``acceptance`` removes the task's command.
+    """
+
+    id: str
+    title: Text | UnsetType = UNSET
+    text: Body | UnsetType = UNSET
+    after: Dependencies | UnsetType = UNSET
+    priority: Priority | UnsetType = UNSET
+    labels: Labels | UnsetType = UNSET
+    files: Paths | UnsetType = UNSET
+    order: Order | UnsetType = UNSET
+    origin: adding.NewOrigin | UnsetType = UNSET
+    drop: OptionalText = ""
+    reopen: OptionalText = ""
+    acceptance: OptionalText | UnsetType = UNSET
+
+    def __post_init__(self) -> None:
+        check_distinct("after", self.after or ())
+        if self.drop and self.reopen:
+            raise ValueError("drop: leave it out to reopen the task")
+
+    @property
+    def changes_the_work(self) -> bool:
+        """Says whether an attempt that has begun would be wrong or in vain afterwards."""
+        instructions = (self.title, self.text, self.after, self.acceptance)
+        return bool(self.drop) or any(each is not UNSET for each in instructions)
+
+
+@inputs
+class RevisionsWithCommands(Inputs, frozen=True):
+    """Lists changes to tasks. Either all of them are made, or none."""
+
+    tasks: Annotated[tuple[Revision, ...], Meta(min_length=1, max_length=limits.MEMBERS_MAX)]
+
+    def __post_init__(self) -> None:
+        check_distinct("tasks", tuple(task.id for task in self.tasks))
+
+
+@guard
+def revisions_fit(c: Context) -> Verdict:
+    """Reads the tasks; refuses to reword or drop a task on which work has begun, to reopen one that was not dropped,
+    and to create a dependency cycle."""
+    tasks, revisions = c.regions.tasks.entries, c.inputs.tasks
+    graph = {each.id: each.after for each in revisions if each.after is not UNSET}
+    faults = [fault for each in revisions if (fault := _why_not_revisable(tasks.get(each.id), each))]
+    faults += dependencies.describe_unknown(graph, tasks)
+    faults += adding.describe_overflow(c, sum(bool(each.reopen) for each in revisions))
+    if not faults and (blocked := dependencies.blocked_by_cycles(dependencies.with_ancestors(graph, tasks))):
+        faults.append(f"tasks would wait for each other: {', '.join(blocked[:AFTER_MAX])}")
+    return refused(*faults) if faults else passed(f"{len(revisions)} tasks are revised")
+
+
+def _why_not_revisable(task: BoardTask | None, sent: Revision) -> str | None:
+    if task is None:
+        return f"there is no task {sent.id[:80]} on the board"
+    if sent.reopen:
+        return None if task.state == "DROPPED" else f"task {sent.id} is {task.state}, and was not dropped"
+    if sent.changes_the_work and task.state not in ("OPEN", "STUCK"):
+        return f"task {sent.id} is {task.state}; its work follows its present text, so stop or reject it first"
+    return None
+
+
+@effect
+def revise_tasks_v2(c: Context) -> Mapping[str, Any]:
+    """Change, drop or reopen each task as its revision says. A task that is reopened gets all its tries back."""
+    board, revised = c.regions.tasks, []
+    for sent in c.inputs.tasks:
+        task = replace(board.entries[sent.id], **_changed_fields(sent))
+        if sent.drop:
+            task = replace(moved_to(task, "DROPPED", c.now_ms), note=sent.drop)
+        elif sent.reopen:
+            task = replace(reopened(task, sent.reopen, c.now_ms), failures=0, wait=UNSET)
+        revised.append((sent.id, usage.held_to_budget(task, board.rules, c.now_ms)))
+    return {"tasks": with_tasks(board, revised)}
+
+
+def _changed_fields(sent: Revision) -> dict[str, Any]:
+    """Return the fields that the revision names, as a task stores them."""
+    given = {name: value for name, value in asdict(sent).items() if value is not UNSET}
+    changed: dict[str, Any] = {}
+    changed |= {name: value for name, value in given.items() if name in ("title", "text", "after", "order")}
+    changed |= {name: value or UNSET for name, value in given.items() if name in ("labels", "files", "acceptance")}
+    if sent.priority is not UNSET:
+        changed["priority"] = adding.stored_priority(sent.priority)
+    if sent.origin is not UNSET:
+        changed["origin"] = PlanOrigin(**asdict(sent.origin))
+    if sent.acceptance is not UNSET:
+        changed["proposed_acceptance"] = UNSET  # the operator's command replaces that of a planner
+    return changed

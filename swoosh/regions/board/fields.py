@@ -1,0 +1,67 @@
+"""Defines the types of the fields that several inputs of the board have, and checks their form."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta
+
+from swoosh import limits
+from swoosh.hashing import is_commit, is_hex
+from swoosh.inputs import Word
+from swoosh.state import PRIORITY_LOWEST
+
+ID_CHARS = frozenset("abcdefghijklmnopqrstuvwxyz0123456789-")
+ID_CHARS_MAX = 64
+BRANCH_CHARS_MAX = 200
+AFTER_MAX = 64
+"""An attempt may name this many tasks that it needs."""
+LEASE_MS_MIN, LEASE_MS_MAX = 1_000, 24 * 3600 * 1000
+SIGNATURE_DIGITS = 128
+
+Amount = Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]
+Body = Annotated[str, Meta(max_length=limits.BRIEF_CHARS_MAX)]
+Branch = Annotated[str, Meta(max_length=BRANCH_CHARS_MAX)]
+Commits = Annotated[tuple[str, ...], Meta(max_length=limits.TARGET_COMMITS_KEPT)]
+Dependencies = Annotated[tuple[str, ...], Meta(max_length=limits.DEPENDENCIES_MAX)]
+Labels = Annotated[tuple[Word, ...], Meta(max_length=limits.LABELS_MAX)]
+Lease = Annotated[int, Meta(ge=LEASE_MS_MIN, le=LEASE_MS_MAX)]
+OptionalWord = Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)]
+Order = Annotated[int, Meta(ge=1, le=limits.INTEGER_MAX)]
+Path = Annotated[str, Meta(min_length=1, max_length=limits.ADDRESS_CHARS_MAX)]
+Paths = Annotated[tuple[Path, ...], Meta(max_length=limits.FILE_HINTS_MAX)]
+Priority = Annotated[int, Meta(ge=0, le=PRIORITY_LOWEST)]
+RequiredBranch = Annotated[str, Meta(min_length=1, max_length=BRANCH_CHARS_MAX)]
+Source = Annotated[str, Meta(max_length=limits.ADDRESS_CHARS_MAX)]
+
+
+def check_ids(what: str, *ids: str) -> None:
+    """Check ids of tasks, which are also names of branches and folders.
+
+    Raises:
+        ValueError: An id is invalid. The message names the first.
+    """
+    for text in ids:
+        if not (0 < len(text) <= ID_CHARS_MAX and ID_CHARS.issuperset(text) and text.strip("-") == text):
+            raise ValueError(f"{what}: expected 1 to {ID_CHARS_MAX} of a-z, 0-9 and inner hyphens, got {text[:80]!r}")
+
+
+def check_commits(what: str, *commits: str) -> None:
+    """Check the full names of git commits.
+
+    Raises:
+        ValueError: A name is invalid. The message names the first.
+    """
+    for text in commits:
+        if not is_commit(text):
+            raise ValueError(f"{what}: expected the 40 or 64 lower-case hex digits of a commit, got {text[:80]!r}")
+
+
+def check_signature(text: str) -> None:
+    """Check the form of a signature, which may be empty.
+
+    Raises:
+        ValueError: It is invalid.
+    """
+    if text and not is_hex(text, SIGNATURE_DIGITS):
+        raise ValueError(f"signature: expected {SIGNATURE_DIGITS} lower-case hex digits, or leave it out")

@@ -1,0 +1,117 @@
+"""Acts on what people say about a task at a forge, once for each comment, review or other event.
+
+A helper compares the forge with the board and takes these steps. It decides who has rights at the forge, which the
+rules cannot know. Each step names the events that it acts on, and the task remembers them. So an event takes effect
+once, however many helpers read it and however often they restart.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import replace
+
+from swoosh import limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.inputs import Inputs, OptionalText, Word, check_member
+from swoosh.regions.board import attempts, messages, questions, stopping, usage
+from swoosh.regions.board.tasks import authors_with_owner, named_task, no_such_task, reopened, with_named_task
+from swoosh.state import BoardTask, HandledEvents, RequestKind, SteeringAction, TaskState
+
+Time = Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
+Events = Annotated[dict[Word, Time], Meta(max_length=limits.FORGE_EVENTS_KEPT)]
+"""Maps the id of each event to its time by the forge's clock."""
+
+
+@guard
+def events_unhandled(c: Context) -> Verdict:
+    """Reads the task; refuses a step that acts on an event at the forge a second time."""
+    sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(sent.task)
+    if again := sorted(event for event, at_ms in sent.events.items() if task.has_handled(event, at_ms)):
+        return refused(f"the event {again[0]} has been acted on already; read the board again")
+    return passed(f"{len(sent.events)} events are new")
+
+
+def handled_with(task: BoardTask, events: Mapping[str, int]) -> HandledEvents | UnsetType:
+    """Return the task's handled events together with these. Of too many, only the time of the oldest is kept."""
+    handled = task.handled or HandledEvents()
+    oldest_first = sorted({**handled.latest, **events}.items(), key=lambda each: (each[1], each[0]))
+    forgotten, kept = oldest_first[: -limits.FORGE_EVENTS_KEPT], oldest_first[-limits.FORGE_EVENTS_KEPT :]
+    before_ms = max([handled.before_ms, *(at_ms + 1 for _, at_ms in forgotten)])
+    return HandledEvents(dict(sorted(kept)), before_ms) if kept else UNSET
+
+
+@inputs
+class Steering(Inputs, frozen=True):
+    """Says what the person ``by`` wants, in which ``events`` at the forge, and in which words (``reason``).
+
+    ``action`` is message, answer, retry, drop, or nothing if the events are only to be recorded as handled. With
+    ``state``, the step is refused if the task is in another state by now.
+    """
+
+    task: str
+    action: str
+    by: Word
+    events: Events
+    reason: OptionalText = ""
+    state: str = ""
+
+    def __post_init__(self) -> None:
+        check_member("action", self.action, SteeringAction)
+        if self.state:
+            check_member("state", self.state, TaskState)
+        if not self.events:
+            raise ValueError("events: name at least one event at the forge")
+        if not self.reason and self.action != SteeringAction.NOTHING:
+            raise ValueError("reason: give the words of the person")
+
+
+@guard
+def steering_possible(c: Context) -> Verdict:
+    """Reads the task; refuses an answer if no question is open, a retry unless the task is stuck or finished, a message
+    to a finished task, and dropping a task that is merged or dropped."""
+    sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(sent.task)
+    possible = {
+        SteeringAction.MESSAGE: not task.is_finished,
+        SteeringAction.ANSWER: questions.waits_for_answer(task) or _may_answer_request(task, sent.reason),
+        SteeringAction.RETRY: task.state == "STUCK" or task.is_finished,
+        SteeringAction.DROP: task.state not in ("MERGED", "DROPPED"),
+        SteeringAction.NOTHING: True,
+    }
+    if sent.state not in ("", task.state) or not possible[SteeringAction(sent.action)]:
+        return refused(f"task {sent.task} is {task.state} and takes no such {sent.action} now; read the board again")
+    return passed(f"task {sent.task} is {task.state}")
+
+
+def _may_answer_request(task: BoardTask, answer: str) -> bool:
+    """Say whether a comment may give this answer to the running agent. Only an operator may grant a permission."""
+    request = task.open_request
+    if request is None or request.kind != RequestKind.QUESTION:
+        return False
+    return not request.choices or answer in (choice.id for choice in request.choices)
+
+
+@effect
+def steer_task(c: Context) -> Mapping[str, Any]:
+    """Record the events as handled. Keep the message or the answer, open the task again with all its tries, or drop it.
+    A budget that is spent stays spent."""
+    sent, action = c.inputs, SteeringAction(c.inputs.action)
+    task = replace(named_task(c), handled=handled_with(named_task(c), sent.events))
+    if action == SteeringAction.DROP:
+        dropped = stopping.dropped(task, sent.reason, c.now_ms)
+        return {"tasks": attempts.with_attempt_interrupted(c, dropped, sent.reason)}
+    if action == SteeringAction.MESSAGE:
+        task = messages.with_message(task, sent.reason, sent.by, c.now_ms)
+    elif action == SteeringAction.ANSWER and task.open_request:
+        task = replace(task, request=replace(task.open_request, answer=sent.reason))
+    elif action == SteeringAction.ANSWER:
+        task = questions.answered(task, sent.reason, c.now_ms)
+    elif action == SteeringAction.RETRY:
+        task = replace(reopened(task, sent.reason, c.now_ms), failures=0, authors=authors_with_owner(task), wait=UNSET)
+    return {"tasks": with_named_task(c, usage.held_to_budget(task, c.regions.tasks.rules, c.now_ms))}

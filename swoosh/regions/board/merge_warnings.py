@@ -1,0 +1,75 @@
+"""Records the warnings of mergers.
+
+No other rule reads them. They are in the log so that every view has them, on any machine and after a merger has ended.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swoosh import limits
+from swoosh.catalog import Context, effect, inputs
+from swoosh.inputs import Inputs, OptionalText, Text, Word
+from swoosh.regions.board.fields import check_commits, check_ids
+from swoosh.state import MergeQueue, MergeWarning
+
+
+@inputs
+class WarningKey(Inputs, frozen=True, kw_only=True):
+    """Names a warning by its reason ``code``, and by the ``task`` that it is about, if any.
+
+    Any code is accepted, so that a new kind of warning needs no new statechart.
+    """
+
+    code: Word
+    task: str = ""
+
+    def __post_init__(self) -> None:
+        if self.task:
+            check_ids("task", self.task)
+
+
+@inputs
+class WarningReport(WarningKey, frozen=True, kw_only=True):
+    """Holds a merger's warning: what has happened, what to do, and the output of a check."""
+
+    text: Text
+    advice: OptionalText = ""
+    detail: OptionalText = ""
+    commit: str = ""
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if self.commit:
+            check_commits("commit", self.commit)
+
+
+@effect
+def record_warning(c: Context) -> Mapping[str, Any]:
+    """Record the warning in place of one with the same code and task, whose time it keeps if the commit is the same.
+
+    If there are too many warnings, the oldest about a task is forgotten, or else the oldest of all.
+    """
+    board, sent = c.regions.tasks, c.inputs
+    queue = board.queue or MergeQueue()
+    new = MergeWarning(sent.code, sent.text, sent.advice, sent.detail, sent.task, sent.commit, c.now_ms)
+    for old in queue.warnings or ():
+        if (old.key, old.commit) == (new.key, new.commit):
+            new = replace(new, since_ms=old.since_ms)
+    warnings = [*(each for each in queue.warnings or () if each.key != new.key), new]
+    if len(warnings) > limits.WARNINGS_KEPT:
+        warnings.remove(next((each for each in warnings if each.task), warnings[0]))
+    return {"tasks": replace(board, queue=replace(queue, warnings=tuple(warnings)))}
+
+
+@effect
+def clear_warning(c: Context) -> Mapping[str, Any]:
+    """Remove the warning with this code and task, if there is one."""
+    board = c.regions.tasks
+    queue = board.queue or MergeQueue()
+    others = tuple(each for each in queue.warnings or () if each.key != (c.inputs.code, c.inputs.task))
+    return {"tasks": replace(board, queue=replace(queue, warnings=others or UNSET))}

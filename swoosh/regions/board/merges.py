@@ -1,0 +1,99 @@
+"""Records that accepted work has been merged, or why it has to wait."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.inputs import Count, Inputs, OptionalText, Word
+from swoosh.regions.board.fields import check_commits
+from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, with_named_task
+from swoosh.state import BoardTask, Check, PullState
+
+
+@guard
+def task_accepted(c: Context) -> Verdict:
+    """Reads the task; refuses unless it is accepted, and the step is about its accepted commit."""
+    name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(name)
+    if task.state != "ACCEPTED":
+        return refused(f"task {name} is {task.state}; only accepted work is merged")
+    if task.commit != c.inputs.commit:
+        return refused(f"the accepted commit of task {name} is {task.commit or 'none'}, not {c.inputs.commit}")
+    return passed(f"{task.commit} was accepted")
+
+
+@inputs
+class DelayWithCause(Inputs, frozen=True):
+    """Says why an accepted commit is not merged yet, and gives the reason code. Both are left out once nothing is in
+    the way any more."""
+
+    task: str
+    commit: str
+    reason: OptionalText = ""
+    cause: Word | None = None
+
+
+@effect
+def delay_merge_v2(c: Context) -> Mapping[str, Any]:
+    """Record why the work has to wait."""
+    delayed = replace(named_task(c), delay=c.inputs.reason, delay_cause=c.inputs.cause or UNSET)
+    return {"tasks": with_named_task(c, delayed)}
+
+
+@inputs
+class CheckedMerge(Inputs, frozen=True):
+    """Names the accepted commit, the commit of the target branch that contains it, and the check that it has passed.
+
+    ``pull_request`` is the number of the task's pull request, if the forge has merged that.
+    """
+
+    task: str
+    commit: str
+    merged: str
+    check: Count = 0
+    pull_request: Count = 0
+
+    def __post_init__(self) -> None:
+        check_commits("commit", self.commit)
+        check_commits("merged", self.merged)
+
+
+@guard
+def check_passed(c: Context) -> Verdict:
+    """Reads the task's checks; refuses a merge that names a check which the submission has not passed."""
+    sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
+    if not sent.check:
+        return passed("no check is named")
+    if task is None or not _passed_checks(task, sent.check):
+        return refused(f"task {sent.task} has not passed check {sent.check}; record a check with CHECK_FINISHED first")
+    return passed(f"it has passed check {sent.check}")
+
+
+@effect
+def record_merge_v2(c: Context) -> Mapping[str, Any]:
+    """Record the commit of the target branch that contains the work, and keep only the check that is named.
+
+    If the step names the task's open pull request, that is merged too.
+    """
+    task, sent = named_task(c), c.inputs
+    merged = replace(
+        moved_to(task, "MERGED", c.now_ms),
+        merged=sent.merged,
+        checks=_passed_checks(task, sent.check) or UNSET,
+        check_failure=UNSET,
+        conflicts=UNSET,
+    )
+    if task.open_pull_request and task.open_pull_request.number == sent.pull_request:
+        merged = replace(merged, pull_request=replace(task.open_pull_request, state=PullState.MERGED.value))
+    return {"tasks": with_named_task(c, merged)}
+
+
+def _passed_checks(task: BoardTask, number: int) -> tuple[Check, ...]:
+    """Return the check with this number if the task has passed it, and otherwise none."""
+    return tuple(each for each in task.checks or () if each.number == number and each.passed)

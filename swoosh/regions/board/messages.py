@@ -1,0 +1,62 @@
+"""Carries messages from people to the agent that works on a task, and to every later one."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swoosh import limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.inputs import Inputs, Text
+from swoosh.regions.board.tasks import named_task, no_such_task, with_named_task
+from swoosh.state import BoardTask, TaskMessage
+
+
+@inputs
+class NewMessage(Inputs, frozen=True):
+    """Holds what a person tells the agent that works on a task, and every later one."""
+
+    task: str
+    text: Text
+
+
+@guard
+def task_takes_messages(c: Context) -> Verdict:
+    """Reads the task; refuses if its work has been handed in, since no agent would read the message."""
+    name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(name)
+    if task.state == "DONE":
+        return refused(f"task {name} has been handed in; send your text with `swoosh task reject {name} TEXT`")
+    if task.state not in ("OPEN", "CLAIMED", "STUCK"):
+        return refused(f"task {name} is {task.state}, so no agent would read it; add a task, or retry this one")
+    return passed(f"task {name} is {task.state}")
+
+
+@effect
+def add_message(c: Context) -> Mapping[str, Any]:
+    """Keep the message for the present attempt and the next ones."""
+    return {"tasks": with_named_task(c, with_message(named_task(c), c.inputs.text, c.principal, c.now_ms))}
+
+
+def with_message(task: BoardTask, text: str, by: str, now_ms: int) -> BoardTask:
+    """Return the task with one more message. It keeps only the latest ones."""
+    message = TaskMessage(task.messages_sent + 1, text, by, now_ms)
+    return replace(task, messages=(*(task.messages or ()), message)[-limits.MESSAGES_KEPT :])
+
+
+@guard
+def messages_read(c: Context) -> Verdict:
+    """Reads the task's messages; refuses a submission if the agent reports that it has not received all of them."""
+    report, task = c.inputs.attempt, c.regions.tasks.entries.get(c.inputs.task)
+    if task is not None and report is not None and report.messages is not None and report.messages < task.messages_sent:
+        return refused(f"there is a new message about task {c.inputs.task}; act on it, and then submit")
+    return passed("no message is unread")
+
+
+def with_messages_read(task: BoardTask, reported: int) -> BoardTask:
+    """Return the task after its agent has reported how many messages it has received. The number never falls."""
+    return replace(task, messages_read=max(task.messages_read or 0, min(reported, task.messages_sent)) or UNSET)

@@ -1,0 +1,305 @@
+"""Delivers accepted work as pull requests, and records what becomes of them at the forge.
+
+A pull request has commits of its own, which a helper makes from the submission. The log records them, so that every
+helper can tell them from those of people, put them below a dependent task, and compare them with what was merged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from msgspec import UNSET, Meta, UnsetType, field
+from msgspec.structs import replace
+
+from swoosh import limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.guards import signed_by_operator
+from swoosh.inputs import Inputs, Text, Word, check_member
+from swoosh.regions.board import attempts, forge_events, stopping, usage, verdicts
+from swoosh.regions.board.fields import Source, check_commits, check_ids
+from swoosh.regions.board.tasks import (
+    authors_with_owner,
+    moved_to,
+    named_task,
+    no_such_task,
+    reasons_with,
+    reopened,
+    with_failure,
+    with_named_task,
+    with_tasks,
+)
+from swoosh.state import (
+    BoardTask,
+    Delivery,
+    Dependency,
+    ForgeKind,
+    PullContent,
+    PullRequest,
+    PullState,
+    TaskRules,
+    Tasks,
+    WaitCause,
+)
+
+PullNumber = Annotated[int, Meta(ge=1, le=limits.COUNT_MAX)]
+
+# --- turning delivery on and off --------------------------------------------------------------------------------------
+
+
+@inputs
+class DeliveryRuleWithStacks(Inputs, frozen=True):
+    """Names the kind of ``forge`` that gets pull requests. Without one, SWOOSH merges by itself.
+
+    ``Delivery`` explains the other fields.
+    """
+
+    forge: str = ""
+    reopens: bool = False
+    stacks: bool = False
+
+    def __post_init__(self) -> None:
+        if self.forge or self.reopens:
+            check_member("forge", self.forge, ForgeKind)
+        if self.stacks and not self.forge:
+            raise ValueError("stacks: name a forge too, since only pull requests are stacked")
+
+    @property
+    def delivery(self) -> Delivery | UnsetType:
+        """Returns the rule as the state stores it."""
+        return Delivery(self.forge, self.reopens, self.stacks or UNSET) if self.forge else UNSET
+
+
+@guard
+def delivery_settable(c: Context) -> Verdict:
+    """Reads the board's rules; refuses to change or turn off delivery by pull request, unless an operator signs."""
+    delivery = c.regions.tasks.rules.delivery
+    if delivery and delivery != c.inputs.delivery and not signed_by_operator(c):
+        return refused(f"the project delivers pull requests at {delivery.forge}; only an operator can change that")
+    return passed("the delivery may be set")
+
+
+@effect
+def set_delivery_v2(c: Context) -> Mapping[str, Any]:
+    """Record how accepted work is delivered. Whether tasks may begin on open pull requests changes at once."""
+    board = c.regions.tasks
+    rules = replace(board.rules, delivery=c.inputs.delivery)
+    changed = [
+        (name, replace(task, pull_request=pull))
+        for name, task in board.unfinished()
+        if task.pull_request and (pull := _marked_if_stackable(task.pull_request, rules)) != task.pull_request
+    ]
+    return {"tasks": with_tasks(replace(board, rules=rules), changed)}
+
+
+def _marked_if_stackable(pull: PullRequest, rules: TaskRules) -> PullRequest:
+    """Return the pull request with a mark that says whether other tasks may begin on top of it."""
+    is_stackable = rules.delivery and rules.delivery.stacks and pull.state == PullState.OPEN
+    return replace(pull, stackable=True if is_stackable else UNSET)
+
+
+# --- opening and updating a pull request ------------------------------------------------------------------------------
+
+
+class NewDependency(Inputs, frozen=True):
+    """Names an unmerged task on which a pull request builds, and the submission of it that is included, if any."""
+
+    task: str
+    commit: str | None = None
+
+    def __post_init__(self) -> None:
+        check_ids("task", self.task)
+        if self.commit is not None:
+            check_commits("commit", self.commit)
+
+
+class NewContent(Inputs, frozen=True):
+    """Names the commits of a pull request. The task's own change is the difference between ``base`` and ``head``."""
+
+    base: str
+    head: str
+    dependencies: Annotated[tuple[NewDependency, ...], Meta(max_length=limits.DEPENDENCIES_MAX)] = ()
+
+    def __post_init__(self) -> None:
+        check_commits("base", self.base)
+        check_commits("head", self.head)
+
+
+@inputs
+class PullRequestWithContent(Inputs, frozen=True):
+    """Names the task's pull request and the submission that it has, and says whether it was closed without a merge.
+
+    ``content`` names the commits that were made for the submission. ``altered`` says that the forge has merged another
+    change than theirs.
+    """
+
+    task: str
+    number: PullNumber
+    url: Source
+    commit: str
+    closed: bool = False
+    content: NewContent | None = None
+    altered: bool = False
+
+    def __post_init__(self) -> None:
+        check_commits("commit", self.commit)
+        if not self.url.startswith(("https://", "http://")):
+            raise ValueError(f"url: expected the https or http address of the pull request, got {self.url[:80]!r}")
+
+
+@guard
+def pull_request_current(c: Context) -> Verdict:
+    """Reads the task; refuses a pull request that is already merged, a second open pull request, and a commit that is
+    not the task's submission."""
+    sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(sent.task)
+    pull = task.pull_request
+    if pull and pull.state == PullState.OPEN and pull.number != sent.number:
+        return refused(f"task {sent.task} has the open pull request {pull.number}; read the board again")
+    if pull and (pull.number, pull.state) == (sent.number, PullState.MERGED):
+        return refused(f"pull request {sent.number} of task {sent.task} is merged; new work needs a new request")
+    if sent.commit != task.commit and not (pull and (pull.number, pull.commit) == (sent.number, sent.commit)):
+        return refused(f"the submission of task {sent.task} is {task.commit or 'none'} by now; read the board again")
+    return passed(f"pull request {sent.number} has {sent.commit}")
+
+
+@effect
+def record_pull_request_v2(c: Context) -> Mapping[str, Any]:
+    """Record the pull request, in place of an earlier one. It keeps its content while its submission is the same."""
+    task, sent = named_task(c), c.inputs
+    earlier = task.pull_request
+    content = earlier.content if earlier and (earlier.number, earlier.commit) == (sent.number, sent.commit) else UNSET
+    if sent.content:
+        dependencies = tuple(Dependency(each.task, each.commit) for each in sent.content.dependencies)
+        content = PullContent(sent.content.base, sent.content.head, dependencies)
+    state = PullState.CLOSED if sent.closed else PullState.OPEN
+    pull = PullRequest(sent.number, sent.url, sent.commit, state.value, content, altered=sent.altered or UNSET)
+    return {"tasks": with_named_task(c, replace(task, pull_request=_marked_if_stackable(pull, c.regions.tasks.rules)))}
+
+
+# --- reviews at the forge ---------------------------------------------------------------------------------------------
+
+
+@inputs
+class ChangeRequest(Inputs, frozen=True):
+    """Says what ``by``, a person or a check at the forge, holds against the accepted commit.
+
+    ``events`` has the id and time of each review, comment and check that this is made of.
+    """
+
+    task: str
+    commit: str
+    by: Word
+    reason: Text
+    comments: verdicts.Comments = ()
+    events: forge_events.Events = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        check_commits("commit", self.commit)
+
+
+@effect
+def request_changes(c: Context) -> Mapping[str, Any]:
+    """Record a rejection with its comments, fail the attempt, and open the task again. That costs a try."""
+    task, sent, rules = named_task(c), c.inputs, c.regions.tasks.rules
+    rejected = replace(
+        with_failure(reopened(task, sent.reason, c.now_ms), rules),
+        attempts=attempts.attempts_after_rejection(task, "failed", sent.reason),
+        authors=authors_with_owner(task),
+        past_verdicts=verdicts.past_verdicts_with(task, verdicts.past_verdict(c, verdicts.REJECT, sent.by)),
+        handled=forge_events.handled_with(task, sent.events),
+    )
+    return {"tasks": with_named_task(c, usage.held_to_budget(rejected, rules, c.now_ms))}
+
+
+# --- the end of a pull request ----------------------------------------------------------------------------------------
+
+
+@inputs
+class PullRequestClosure(Inputs, frozen=True):
+    """Names the pull request that a person has closed, what they said, and the ``events`` in which they said it."""
+
+    task: str
+    number: PullNumber
+    reason: Text
+    events: forge_events.Events = field(default_factory=dict)
+
+
+@inputs
+class PullRequestMerge(Inputs, frozen=True):
+    """Names the pull request that a person has merged, and the commit of the base branch that contains it."""
+
+    task: str
+    number: PullNumber
+    merged: str
+
+    def __post_init__(self) -> None:
+        check_commits("merged", self.merged)
+
+
+@guard
+def pull_request_open(c: Context) -> Verdict:
+    """Reads the task; refuses unless the pull request is the task's, and is recorded as open."""
+    sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(sent.task)
+    if not task.open_pull_request or task.open_pull_request.number != sent.number:
+        return refused(f"task {sent.task} has no open pull request {sent.number}; read the board again")
+    return passed(f"pull request {sent.number} was open")
+
+
+@effect
+def decline_task(c: Context) -> Mapping[str, Any]:
+    """Record the pull request as closed, and let the task wait for a person."""
+    return {"tasks": _with_task_declined(c, PullState.CLOSED)}
+
+
+@effect
+def record_missed_merge(c: Context) -> Mapping[str, Any]:
+    """Record the pull request as merged, although the base branch lacks its change. Let the task wait for a person,
+    unless it is finished."""
+    task = named_task(c)
+    if task.is_finished:
+        return {"tasks": with_named_task(c, replace(task, pull_request=_ended_pull_request(task, PullState.MERGED)))}
+    return {"tasks": _with_task_declined(c, PullState.MERGED)}
+
+
+def _with_task_declined(c: Context, pull_state: PullState) -> Tasks:
+    """Return the board on which the named task is stuck. A running attempt ends, and later ones get the reason."""
+    task, sent = named_task(c), c.inputs
+    declined = replace(
+        stopping.stopped(task, WaitCause.DECLINED, sent.reason, c.now_ms),
+        authors=authors_with_owner(task),
+        reasons=reasons_with(task, sent.reason),
+        pull_request=_ended_pull_request(task, pull_state),
+        handled=forge_events.handled_with(task, sent.events),
+    )
+    return attempts.with_attempt_interrupted(c, declined, "its pull request was closed")
+
+
+@effect
+def record_forge_merge(c: Context) -> Mapping[str, Any]:
+    """Record the task as merged, with the submission that its pull request had. End its attempt, if there is one."""
+    task, sent = named_task(c), c.inputs
+    pull = _ended_pull_request(task, PullState.MERGED)
+    merged = replace(
+        moved_to(task, "MERGED", c.now_ms),
+        merged=sent.merged,
+        commit=pull.commit,
+        pull_request=pull,
+        expires_ms=0,
+        wait=UNSET,
+        holds=UNSET,
+        checks=UNSET,
+        check_failure=UNSET,
+        conflicts=UNSET,
+    )
+    if task.commit != pull.commit:  # the verdicts and the signature belong to a later submission
+        merged = replace(merged, verdicts={}, signature=UNSET)
+    return {"tasks": attempts.with_attempt_interrupted(c, merged, f"pull request {sent.number} was merged")}
+
+
+def _ended_pull_request(task: BoardTask, state: PullState) -> PullRequest:
+    assert task.pull_request, "pull_request_open has seen it"
+    return replace(task.pull_request, state=state.value)

@@ -1,0 +1,159 @@
+"""Ends a claim without a submission. What becomes of the task depends on the outcome of the attempt.
+
+    outcome       the task is then                                  costs a try
+    failed        OPEN, or STUCK after its last try                 yes
+    blocked       OPEN, and waits for merges or for named tasks     no
+    question      STUCK until a person answers                      no
+    unavailable   OPEN                                              no
+    interrupted   OPEN                                              only if its lease is lost again and again
+
+The outcomes that cost no try are limited too; see retries.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import replace
+
+from swoosh import limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.guards import is_revoked, signed_by_operator
+from swoosh.hlc import time_text
+from swoosh.inputs import Count, Inputs, Text, check_member
+from swoosh.regions.board import attempts, dependencies, retries, usage
+from swoosh.regions.board.fields import AFTER_MAX, Amount, check_ids
+from swoosh.regions.board.tasks import (
+    authors_with_owner,
+    named_task,
+    no_such_task,
+    reopened,
+    with_failure,
+    with_tasks,
+)
+from swoosh.state import Attempt, AttemptCause, Wait
+
+LOST_LEASES_FREE = 2
+"""A task may lose its agent this often in a row before that costs a try. The task itself may be what crashes it."""
+_OUTCOMES = ("failed", "blocked", "question", "unavailable", "interrupted")
+_SHARED_CAUSES = (AttemptCause.LOGIN, AttemptCause.LIMIT, AttemptCause.OUTAGE, AttemptCause.BUDGET, AttemptCause.PAUSE)
+"""These affect every task alike. If they used up free retries, they would make the whole board stuck."""
+
+
+@inputs
+class AttemptEnd(Inputs, frozen=True):
+    """Says why a task is given back. Without an ``outcome``, the attempt has failed if ``failed`` is true, and was
+    otherwise interrupted.
+
+    A blocked attempt may name the tasks that it ``needs``. ``Wait`` explains ``until_merges`` and ``until_ms``.
+    """
+
+    task: str
+    reason: Text
+    failed: bool = False
+    outcome: str = ""
+    cause: str = ""
+    needs: Annotated[tuple[str, ...], Meta(max_length=AFTER_MAX)] = ()
+    until_merges: Count = 0
+    until_ms: Amount = 0
+    attempt: attempts.AttemptReport | None = None
+
+    def __post_init__(self) -> None:
+        if self.outcome and self.outcome not in _OUTCOMES:
+            raise ValueError(f"outcome: expected one of {', '.join(_OUTCOMES)}, got {self.outcome[:40]!r}")
+        if self.failed and self.outcome not in ("", "failed"):
+            raise ValueError(f"failed: leave it out if the outcome is {self.outcome}")
+        if self.cause:
+            check_member("cause", self.cause, AttemptCause)
+        check_ids("needs", *self.needs)
+
+
+@guard
+def task_returnable(c: Context) -> Verdict:
+    """Reads the claim and the time; refuses unless its owner or an operator signs, or the claim has expired."""
+    name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(name)
+    if task.state != "CLAIMED":
+        return refused(f"task {name} is {task.state}; only a claimed task can be given back")
+    if task.owner == c.principal:
+        return passed(f"{task.agent} gives it back")
+    if signed_by_operator(c):
+        return passed("an operator takes it back")
+    if is_revoked(c, task.owner):
+        return passed(f"{task.agent} was revoked")
+    if task.expires_ms <= c.now_ms:
+        return passed(f"the claim of {task.agent} ended at {time_text(task.expires_ms)}")
+    return refused(f"{task.agent} has claimed task {name} until {time_text(task.expires_ms)}")
+
+
+@effect
+def return_task_v3(c: Context) -> Mapping[str, Any]:
+    """Record the attempt, and open the task again. It waits for a person instead if its agent has asked a question, or
+    if its tries, its budget or its free retries are used up."""
+    task, sent, rules = named_task(c), c.inputs, c.regions.tasks.rules
+    outcome, cause = _outcome_and_cause(c)
+    attempt = attempts.record_of_claim(c, outcome, cause=cause, reason=sent.reason)
+    costs_try = outcome == "failed" or _leases_lost_in_a_row(attempts.attempts_with(task, attempt)) > LOST_LEASES_FREE
+
+    returned = replace(reopened(task, sent.reason, c.now_ms), authors=_remaining_authors(c))
+    if costs_try:
+        returned = with_failure(returned, rules)
+    if outcome in ("blocked", "question", "unavailable"):
+        returned = replace(returned, wait=Wait(outcome, sent.reason, sent.until_merges, sent.until_ms))
+    if outcome == "blocked":
+        returned = replace(returned, after=_dependencies_with_needs(c))
+    if outcome == "question":
+        returned = replace(returned, state="STUCK", reasons=task.reasons)
+    # If the heartbeats have already spent the budget, the task's `wait` gives the figure that they have reported.
+    returned = usage.held_to_budget(returned, rules, c.now_ms)
+    board = attempts.with_attempt_ended(c, returned, attempt, sent.attempt)
+
+    is_reported = sent.outcome and c.principal == task.owner  # a plain return may be repeated at will
+    if not costs_try and (cause == AttemptCause.LEASE or (is_reported and cause not in _SHARED_CAUSES)):
+        board = with_tasks(board, [(sent.task, retries.with_free_retry(board.entries[sent.task], sent.reason))])
+    return {"tasks": board}
+
+
+def _outcome_and_cause(c: Context) -> tuple[str, str]:
+    """Return the outcome and the cause of the attempt that ends now. Only its owner and operators are believed."""
+    sent, is_owner = c.inputs, c.principal == named_task(c).owner
+    if not is_owner and not signed_by_operator(c):
+        return "interrupted", "lease"
+    outcome = sent.outcome or ("failed" if sent.failed else "interrupted")
+    return outcome, sent.cause or ("stopped" if outcome == "interrupted" and not is_owner else "")
+
+
+def _leases_lost_in_a_row(records: tuple[Attempt, ...]) -> int:
+    """Count how many of the latest attempts in a row have lost their lease."""
+    lost = [(each.outcome, each.cause) == ("interrupted", "lease") for each in records if each.role == "work"]
+    return next((count for count, is_lost in enumerate(reversed(lost)) if not is_lost), len(lost))
+
+
+def _remaining_authors(c: Context) -> dict[str, int] | UnsetType:
+    """Return the task's authors after this attempt. Its owner is not one if it has written nothing, now or earlier.
+
+    An owner that gives the task back without reporting anything has written nothing. That is all that older programs
+    can say, while the agents that SWOOSH starts always report.
+    """
+    task, sent = named_task(c), c.inputs
+    if sent.attempt is not None:
+        wrote_nothing = not sent.attempt.wrote
+    else:
+        has_reported = sent.outcome or sent.failed or task.so_far
+        wrote_nothing = c.principal == task.owner and c.principal in (task.authors or ()) and not has_reported
+    authors = dict(authors_with_owner(task) or {})
+    if wrote_nothing and authors[task.owner] == task.claims:
+        del authors[task.owner]
+    return authors or UNSET
+
+
+def _dependencies_with_needs(c: Context) -> tuple[str, ...]:
+    """Return the task's dependencies and those that its attempt needs, without unknown tasks and without cycles."""
+    tasks, after = c.regions.tasks.entries, named_task(c).after
+    for name in c.inputs.needs:
+        if name in tasks and name not in after and not dependencies.depends_on(tasks, name, c.inputs.task):
+            after = (*after, name)
+    return after[: limits.DEPENDENCIES_MAX]

@@ -1,0 +1,77 @@
+"""Changes the board's settings, which the state calls its rules. ``TaskRules`` explains each."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import asdict, replace
+
+from swoosh import limits
+from swoosh.catalog import Context, effect, inputs
+from swoosh.inputs import Count, Inputs, OptionalText, Text
+from swoosh.regions.board import questions
+from swoosh.regions.board.fields import Branch
+from swoosh.state import TaskRules, Tasks
+
+
+@inputs
+class BoardRules(Inputs, frozen=True):
+    """Sets the board's branches, its check, and how many approvals and tries a task has."""
+
+    base: Branch = ""
+    target: Branch = ""
+    check: OptionalText = ""
+    approvals: Annotated[int, Meta(ge=0, le=64)] = 1
+    tries: Annotated[int, Meta(ge=1, le=1_000)] = 3
+
+
+@effect
+def set_task_rules_v2(c: Context) -> Mapping[str, Any]:
+    """Replace the five rules that this step knows, and keep the others. Tasks keep the verdicts they have."""
+    board = c.regions.tasks
+    return {"tasks": _with_rules(board, replace(board.rules, **asdict(c.inputs)))}
+
+
+class ProjectAnswer(Inputs, frozen=True):
+    """Gives an answer that applies to every task."""
+
+    question: OptionalText
+    answer: Text
+
+
+@inputs
+class RuleChanges(Inputs, frozen=True):
+    """Changes the rules that ``TASKS_CONFIGURED`` does not know. A rule that is left out stays as it is.
+
+    Agents may add any number of tasks if ``follow_ups`` is null.
+    """
+
+    follow_ups: Count | UnsetType | None = UNSET
+    answers: Annotated[tuple[ProjectAnswer, ...], Meta(max_length=limits.ANSWERS_KEPT)] | UnsetType = UNSET
+    setup: OptionalText | UnsetType = UNSET
+    protected: Annotated[tuple[Text, ...], Meta(max_length=limits.PROTECTED_PATHS_MAX)] | UnsetType = UNSET
+    caches: Annotated[tuple[Text, ...], Meta(max_length=limits.CACHES_MAX)] | UnsetType = UNSET
+
+    def __post_init__(self) -> None:
+        for path in self.caches or ():
+            if {"", ".", "..", ".git"} & set(path.lower().split("/")):
+                raise ValueError(f"caches: expected a folder inside the repository, such as .cache, got {path[:80]!r}")
+
+
+@effect
+def change_task_rules(c: Context) -> Mapping[str, Any]:
+    """Change the rules that are named. An empty one is removed."""
+    board, sent = c.regions.tasks, asdict(c.inputs)
+    changes = {name: UNSET if value in (None, "", ()) else value for name, value in sent.items() if value is not UNSET}
+    if c.inputs.answers:
+        changes["answers"] = tuple(questions.answer_for_all(each.question, each.answer) for each in c.inputs.answers)
+    return {"tasks": _with_rules(board, replace(board.rules, **changes))}
+
+
+def _with_rules(board: Tasks, rules: TaskRules) -> Tasks:
+    """Return the board with other rules. If its commands change, forget the running check and the target's failure."""
+    if board.queue and rules.check_hash != board.rules.check_hash:
+        board = replace(board, queue=replace(board.queue, running=None, target_failure=""))
+    return replace(board, rules=rules)

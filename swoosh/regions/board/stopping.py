@@ -1,0 +1,122 @@
+"""Lets a person pause all agents, stop the work on one task, or drop a task.
+
+A pause only keeps agents from claiming. The agents that are running read the board, save their work and give their
+tasks back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.inputs import Inputs, Text
+from swoosh.regions.board import attempts
+from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, without_owner
+from swoosh.state import AgentPause, BoardTask, Wait, WaitCause
+
+# --- pausing all agents -----------------------------------------------------------------------------------------------
+
+
+@inputs
+class PauseRequest(Inputs, frozen=True):
+    """With ``now``, running attempts are stopped too. Otherwise they finish."""
+
+    now: bool = False
+
+
+@guard
+def agents_unpaused(c: Context) -> Verdict:
+    """Reads the rules; refuses a claim while a person has paused the agents."""
+    if c.regions.tasks.rules.paused:
+        return refused("the agents are paused; `swoosh resume` lets them go on")
+    return passed("the agents are not paused")
+
+
+@effect
+def pause_agents(c: Context) -> Mapping[str, Any]:
+    """Record the pause."""
+    board = c.regions.tasks
+    return {"tasks": replace(board, rules=replace(board.rules, paused=AgentPause(c.now_ms, c.inputs.now)))}
+
+
+@effect
+def resume_agents(c: Context) -> Mapping[str, Any]:
+    """End the pause, if there is one."""
+    board = c.regions.tasks
+    return {"tasks": replace(board, rules=replace(board.rules, paused=UNSET))}
+
+
+# --- stopping a task --------------------------------------------------------------------------------------------------
+
+
+@inputs
+class TaskStop(Inputs, frozen=True):
+    """Says why a task must wait until a person opens it again."""
+
+    task: str
+    reason: Text
+
+
+@guard
+def task_stoppable(c: Context) -> Verdict:
+    """Reads the task; refuses unless it is open or being worked on."""
+    name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(name)
+    if task.state not in ("OPEN", "CLAIMED"):
+        return refused(f"task {name} is {task.state}; only an open or claimed task can be stopped")
+    return passed(f"task {name} is {task.state}")
+
+
+@effect
+def stop_task(c: Context) -> Mapping[str, Any]:
+    """End the attempt, if there is one, and let the task wait for a person. That costs no try."""
+    task = stopped(named_task(c), WaitCause.STOPPED, c.inputs.reason, c.now_ms)
+    return {"tasks": attempts.with_attempt_interrupted(c, task, c.inputs.reason)}
+
+
+def stopped(task: BoardTask, cause: WaitCause, reason: str, now_ms: int) -> BoardTask:
+    """Return the task stuck and without an owner."""
+    return replace(without_owner(moved_to(task, "STUCK", now_ms)), wait=Wait(cause.value, reason))
+
+
+# --- dropping a task --------------------------------------------------------------------------------------------------
+
+
+@inputs
+class TaskReturn(Inputs, frozen=True):
+    """Says why a task is dropped.
+
+    ``failed`` counts only in statecharts 3 and 4, which also use these inputs to give a task back.
+    """
+
+    task: str
+    reason: Text
+    failed: bool = False
+
+
+@guard
+def task_unfinished(c: Context) -> Verdict:
+    """Reads the task; refuses if it was merged or dropped."""
+    name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(name)
+    if task.state in ("MERGED", "DROPPED"):
+        return refused(f"task {name} is already {task.state}")
+    return passed(f"task {name} is {task.state}")
+
+
+@effect
+def drop_task_v2(c: Context) -> Mapping[str, Any]:
+    """Drop the task, and end its attempt if there is one. No other task waits for it any more."""
+    task = dropped(named_task(c), c.inputs.reason, c.now_ms)
+    return {"tasks": attempts.with_attempt_interrupted(c, task, c.inputs.reason)}
+
+
+def dropped(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
+    """Return the task dropped, with the reason as its note."""
+    return replace(moved_to(task, "DROPPED", now_ms), note=reason, expires_ms=0)

@@ -1,0 +1,206 @@
+"""Takes the work that an agent hands in. The task then awaits its verdicts, if it needs any.
+
+Findings and test runs only inform, so no guard reads them. Their kinds and outcomes may be any word, so that a later
+release can add one without a new statechart.
+
+WHOOSH's callers send no heartbeats while they work, and so may lose their claim. Their result then still counts, unless
+somebody else has claimed the task since.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from msgspec import UNSET, Meta
+from msgspec.structs import asdict, replace
+
+from swoosh import limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.hashing import is_hex
+from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_distinct
+from swoosh.regions.board import attempts, goals, pushes
+from swoosh.regions.board.fields import Amount, Branch, Source, check_commits, check_signature
+from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, with_named_task
+from swoosh.state import BoardTask, EvidenceRun, Finding, PushCause, Unpushed
+
+NOTES_MAX = 16
+"""A submission may have this many holds, and this many remarks."""
+PLAN_HOLD = "it proposes a plan, and none of its tasks begins before you accept it"
+
+Notes = Annotated[tuple[Text, ...], Meta(max_length=NOTES_MAX)]
+Subject = Annotated[str, Meta(min_length=1, max_length=limits.FINDING_SUBJECT_CHARS_MAX)]
+
+
+@inputs
+class TaskWork(Inputs, frozen=True):
+    """Names the commit with the work and its branch, or else the address of a result that is not in the repository."""
+
+    task: str
+    commit: str = ""
+    branch: Branch = ""
+    evidence: Source = ""
+    note: OptionalText = ""
+
+    def __post_init__(self) -> None:
+        if self.commit:
+            check_commits("commit", self.commit)
+        elif not self.evidence:
+            raise ValueError("commit: name the commit with the work, or give the address of the result as evidence")
+
+
+def _with_work(task: BoardTask, work: TaskWork) -> BoardTask:
+    """Return the task with new work, and without the lease and the results that belong to earlier work."""
+    return replace(
+        task,
+        commit=work.commit,
+        branch=work.branch,
+        evidence=work.evidence,
+        note=work.note,
+        expires_ms=0,
+        verdicts={},
+        checks=UNSET,
+        check_failure=UNSET,
+        carried_from=UNSET,
+    )
+
+
+# --- work from the owner of the claim ---------------------------------------------------------------------------------
+
+
+class NewFinding(Inputs, frozen=True):
+    """Reports something that was noticed about a submission. ``Finding`` explains the fields."""
+
+    kind: Word
+    subjects: Annotated[tuple[Subject, ...], Meta(max_length=limits.FINDING_SUBJECTS_MAX)] = ()
+    more: Count = 0
+
+
+class NewRun(Inputs, frozen=True):
+    """Reports one result of testing a submission. ``EvidenceRun`` explains the fields."""
+
+    kind: Word
+    outcome: Word
+    tests_passed: Count | None = None
+    starts: Count = 0
+    duration_ms: Amount = 0
+
+
+@inputs
+class SubmissionWithEvidence(TaskWork, frozen=True):
+    """Names the commit with the work and its branch, or else the address of a result that is not in the repository.
+
+    ``holds`` says why only a person may approve it, and ``remarks`` what a reviewer should look at. ``runs`` says how
+    it was tested, and ``findings`` what that has shown. ``signature`` goes into the receipt of its merge. The
+    ``proposal`` is the plan for a goal. ``change`` is the id of the difference between ``base`` and the commit.
+    ``unpushed`` says why only the worker's machine has the commit.
+    """
+
+    holds: Notes = ()
+    remarks: Notes = ()
+    attempt: attempts.AttemptReport | None = None
+    signature: str = ""
+    proposal: goals.TaskDrafts = ()
+    findings: Annotated[tuple[NewFinding, ...], Meta(max_length=limits.TASK_FINDINGS_MAX)] = ()
+    runs: Annotated[tuple[NewRun, ...], Meta(max_length=limits.TASK_RUNS_MAX)] = ()
+    base: str = ""
+    change: str = ""
+    unpushed: pushes.NewUnpushed | None = None
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        check_signature(self.signature)
+        check_distinct("findings", tuple(each.kind for each in self.findings))
+        check_distinct("runs", tuple(each.kind for each in self.runs))
+        if self.base:
+            check_commits("base", self.base)
+        if self.change and not (self.base and is_hex(self.change, 64)):
+            raise ValueError("change: expected 64 lower-case hex digits, together with a base")
+        if self.unpushed and not (self.commit and (self.holds or self.unpushed.cause != PushCause.WITHHELD)):
+            raise ValueError("unpushed: send it with a commit, and with holds if that is withheld")
+
+
+@guard
+def proposal_fits(c: Context) -> Verdict:
+    """Reads the board; refuses a proposed plan if the task is not a goal, or if the plan's tasks could not be added."""
+    sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None or not sent.proposal:
+        return passed("no tasks are proposed")
+    if not task.goal or sent.commit:
+        return refused(f"only a goal proposes tasks, and it has no commit; submit work on {sent.task} without them")
+    return goals.can_add_plan(c, sent.proposal)
+
+
+@effect
+def finish_task_with_evidence(c: Context) -> Mapping[str, Any]:
+    """Record the submission and its attempt. The task is accepted at once if the board needs no approvals.
+
+    A submission with holds always waits for a person. A proposed plan is held too, unless its goal accepts plans
+    unreviewed. In that case its tasks are added now.
+    """
+    task, sent = named_task(c), c.inputs
+    plan = goals.stored_plan(sent.proposal)
+    holds = (PLAN_HOLD, *sent.holds) if plan and task.goal and not task.goal.auto_accept else sent.holds
+    is_accepted = not holds and (plan or not c.regions.tasks.rules.approvals)
+    submitted = replace(
+        _with_work(moved_to(task, "ACCEPTED" if is_accepted else "DONE", c.now_ms), sent),
+        holds=holds or UNSET,
+        remarks=sent.remarks or UNSET,
+        signature=sent.signature or UNSET,
+        findings=tuple(Finding(**asdict(each)) for each in sent.findings) or UNSET,
+        runs=tuple(EvidenceRun(**asdict(each)) for each in sent.runs) or UNSET,
+        base=sent.base or UNSET,
+        change=sent.change or UNSET,
+        unpushed=Unpushed(**asdict(sent.unpushed), since_ms=c.now_ms) if sent.unpushed else UNSET,
+        goal=replace(task.goal, proposal=plan) if task.goal else UNSET,
+        earlier_summary=UNSET,
+    )
+    board = attempts.with_attempt_ended(c, submitted, attempts.record_of_claim(c, "submitted"), sent.attempt)
+    if task.goal and is_accepted:
+        board = goals.with_plan_added(board, sent.task, plan, c.now_ms, by_operator=False)
+    return {"tasks": board}
+
+
+# --- late work from one of WHOOSH's callers ---------------------------------------------------------------------------
+
+
+@guard
+def signed_for_caller(c: Context) -> Verdict:
+    """Reads the signer; refuses an agent that has a key of its own, since that can renew its claim."""
+    if c.signer == c.principal:
+        return refused("only a node hands in a late result, for a caller of WHOOSH's routes; claim the task again")
+    return passed(f"a node signs for {c.principal}")
+
+
+@guard
+def task_held_last(c: Context) -> Verdict:
+    """Reads the task; refuses unless it is open, and its last claim was that of this agent."""
+    name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(name)
+    last = task.ended_claim
+    if task.state != "OPEN" or last is None or last.owner != c.principal:
+        return refused(f"task {name} is {task.state}; a late result counts only if it is open and you claimed it last")
+    return passed(f"task {name} is open, and {last.agent} claimed it last")
+
+
+@effect
+def finish_task_late(c: Context) -> Mapping[str, Any]:
+    """Record the work as the result of the last attempt. The task is accepted if the board needs no approvals."""
+    task = named_task(c)
+    last = task.ended_claim
+    assert last is not None, "task_held_last has seen it"
+    completed = replace(last, outcome="submitted", cause="", reason="", ended_ms=c.now_ms)
+    submitted = replace(
+        _with_work(moved_to(task, "DONE" if c.regions.tasks.rules.approvals else "ACCEPTED", c.now_ms), c.inputs),
+        owner=last.owner,
+        agent=last.agent,
+        attempts=attempts.attempts_replacing(task, last, completed),
+        wait=UNSET,
+        signature=UNSET,
+        findings=UNSET,
+        runs=UNSET,
+        base=UNSET,
+        change=UNSET,
+    )
+    return {"tasks": with_named_task(c, submitted)}

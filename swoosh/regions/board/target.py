@@ -1,0 +1,125 @@
+"""Records the commit at which the target branch belongs.
+
+The log decides what the target is. A merger records each move of the branch, so that any merger notices when the branch
+loses merged work. A reset is recorded first, and the branch follows afterwards.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from msgspec import UNSET, Meta
+from msgspec.structs import replace
+
+from swoosh import limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.inputs import Count, Inputs, Text
+from swoosh.regions.board import removal, usage
+from swoosh.regions.board.fields import Commits, RequiredBranch, check_commits, check_ids
+from swoosh.regions.board.tasks import authors_with_owner, latest, moved_to, reopened, with_tasks
+from swoosh.state import BoardTask, MergeQueue
+
+
+@inputs
+class TargetMove(Inputs, frozen=True):
+    """Names the target's new commit, and the recorded one that it replaces. No merger made the ``foreign`` commits.
+
+    ``resets`` is the number of resets that the sender knows of, since a reset may leave the recorded commit as it is.
+    """
+
+    branch: RequiredBranch
+    commit: str
+    previous: str = ""
+    foreign: Commits = ()
+    resets: Count = 0
+
+    def __post_init__(self) -> None:
+        check_commits("commit", self.commit)
+        check_commits("foreign", *self.foreign)
+
+
+@guard
+def target_unchanged(c: Context) -> Verdict:
+    """Reads the recorded commit of the target branch; refuses a move that starts from another commit, or that was
+    decided before a reset."""
+    queue = c.regions.tasks.queue or MergeQueue()
+    if isinstance(c.inputs, TargetMove) and c.inputs.resets != queue.resets:
+        return refused(f"the number of resets of the target is {queue.resets} by now; read the board, and decide again")
+    if c.inputs.previous != queue.commit:
+        recorded = queue.commit or "none"
+        return refused(f"the target's recorded commit is {recorded} by now; read the board, and decide again")
+    return passed(f"the target goes to {c.inputs.commit}")
+
+
+@effect
+def record_target(c: Context) -> Mapping[str, Any]:
+    """Record the target's commit, and the commits that others have put there."""
+    board, sent = c.regions.tasks, c.inputs
+    queue = board.queue or MergeQueue()
+    foreign = latest(queue.foreign, sent.foreign, limits.TARGET_COMMITS_KEPT)
+    moved = replace(queue, branch=sent.branch, commit=sent.commit, foreign=foreign, target_failure="", resetting=False)
+    return {"tasks": replace(board, queue=moved)}
+
+
+@inputs
+class TargetReset(Inputs, frozen=True):
+    """Names the commit to which the target goes back, the recorded one that it replaces, and the ``discarded`` tip.
+
+    The merged ``tasks`` that the target loses are opened again, or with ``drop`` dropped. ``foreign`` are the
+    recorded foreign commits that it loses.
+    """
+
+    branch: RequiredBranch
+    commit: str
+    discarded: str
+    reason: Text
+    previous: str = ""
+    tasks: Annotated[tuple[str, ...], Meta(max_length=limits.MEMBERS_MAX)] = ()
+    drop: bool = False
+    foreign: Commits = ()
+
+    def __post_init__(self) -> None:
+        check_commits("commit", self.commit)
+        check_commits("discarded", self.discarded)
+        check_commits("foreign", *self.foreign)
+        check_ids("tasks", *self.tasks)
+
+
+@effect
+def reset_target_v2(c: Context) -> Mapping[str, Any]:
+    """Record the target's commit and the discarded tip. Open or drop the named tasks that are merged or accepted.
+    Tasks that were removed after the retention period are always dropped."""
+    board, sent = c.regions.tasks, c.inputs
+    queue = board.queue or MergeQueue()
+    reset = replace(
+        queue,
+        branch=sent.branch,
+        commit=sent.commit,
+        foreign=tuple(each for each in queue.foreign if each not in sent.foreign),
+        discarded=latest(queue.discarded, [sent.discarded], limits.TARGET_COMMITS_KEPT),
+        target_failure="",
+        resetting=True,
+        resets=queue.resets + 1,
+    )
+    lost = [
+        (name, taken_off_target(c, task, sent.reason, drop=sent.drop))
+        for name in sent.tasks
+        if (task := board.entries.get(name)) and _may_be_on_target(task)
+    ]
+    return {"tasks": removal.with_removed_tasks_kept_empty(c, with_tasks(replace(board, queue=reset), lost))}
+
+
+def _may_be_on_target(task: BoardTask) -> bool:
+    """Say whether the target may have the task's work. A merger moves the branch before it reports the merge, and
+    that report must not be accepted after a reset."""
+    return task.state == "MERGED" or (task.state == "ACCEPTED" and bool(task.commit))
+
+
+def taken_off_target(c: Context, task: BoardTask, reason: str, *, drop: bool) -> BoardTask:
+    """Return a task whose work the target has lost. It is dropped, or else open again with all its tries."""
+    task = replace(task, merged="", checks=UNSET, check_failure=UNSET, conflicts=UNSET)
+    if drop:
+        return replace(moved_to(task, "DROPPED", c.now_ms), note=reason)
+    opened = replace(reopened(task, reason, c.now_ms), failures=0, authors=authors_with_owner(task))
+    return usage.held_to_budget(opened, c.regions.tasks.rules, c.now_ms)

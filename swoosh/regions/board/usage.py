@@ -1,0 +1,111 @@
+"""Counts what agents use, and holds tasks to their budgets.
+
+What an attempt uses is added to the task, the day and the project as it is reported: with heartbeats, and at its end.
+No claim is accepted while a budget is spent. A task that has spent its own is STUCK whenever it would be OPEN.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import asdict, replace
+
+from swoosh import budgets, limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.inputs import Inputs
+from swoosh.regions.board.fields import Amount
+from swoosh.regions.board.tasks import with_named_task, with_tasks
+from swoosh.state import BoardTask, Budget, TaskRules, Tasks, Usage, UsageTotal, Wait, WaitCause
+
+# --- counting ---------------------------------------------------------------------------------------------------------
+
+
+class UsageReport(Inputs, frozen=True):
+    """Reports what an attempt has used. ``Usage`` explains the fields. A figure that is left out is unknown."""
+
+    input_tokens: Amount | None = None
+    output_tokens: Amount | None = None
+    cached_tokens: Amount | None = None
+    cost_micros: Amount | None = None
+
+    @property
+    def usage(self) -> Usage:
+        """Returns the same figures as the state stores them."""
+        return Usage(**asdict(self))
+
+
+def with_usage_added(c: Context, task: BoardTask, more: UsageTotal, used_at_ms: int) -> Tasks:
+    """Return the board with ``task`` in the place of the named one, and with more usage.
+
+    The usage is added to the task, to the project, and to the day of ``used_at_ms``. That may spend the task's budget.
+    """
+    board = c.regions.tasks
+    charged = replace(task, used=budgets.summed([task.used or UsageTotal(), more]))
+    changed = with_named_task(c, held_to_budget(charged, board.rules, c.now_ms))
+    return replace(changed, usage=budgets.with_use(board.usage, more, used_at_ms))
+
+
+# --- budgets ----------------------------------------------------------------------------------------------------------
+
+
+def held_to_budget(task: BoardTask, rules: TaskRules, now_ms: int) -> BoardTask:
+    """Return the task as it is, unless it is open and has spent its budget. Then it is stuck, and says why."""
+    if task.state == "OPEN" and (spent := budgets.task_spent(rules, task)):
+        return replace(task, state="STUCK", wait=Wait(WaitCause.BUDGET.value, spent), since_ms=now_ms)
+    return task
+
+
+@guard
+def budget_left(c: Context) -> Verdict:
+    """Reads the budgets and the usage; refuses a claim if the day's or the task's budget is spent."""
+    board = c.regions.tasks
+    task = board.entries.get(c.inputs.task)
+    if spent := budgets.day_spent(board.rules, board.usage, c.now_ms):
+        return refused(f"{spent}; wait until 00:00 UTC, or raise it with `swoosh budget --day`")
+    if task is not None and (spent := budgets.task_spent(board.rules, task)):
+        return refused(f"{spent}; `swoosh task retry {c.inputs.task}` gives it a new one")
+    return passed("no budget is spent")
+
+
+Limit = Annotated[int, Meta(ge=1, le=limits.INTEGER_MAX)]
+
+
+class BudgetLimits(Inputs, frozen=True):
+    """Gives the limits of a budget. Without any limit, the budget is removed."""
+
+    tokens: Limit | None = None
+    cost_micros: Limit | None = None
+
+
+@inputs
+class BudgetChanges(Inputs, frozen=True):
+    """Sets the budget of each task, and that of each day. A budget that is left out stays as it is."""
+
+    task: BudgetLimits | UnsetType = UNSET
+    day: BudgetLimits | UnsetType = UNSET
+
+
+@effect
+def set_budgets(c: Context) -> Mapping[str, Any]:
+    """Change the budgets that are named. Open tasks that have spent theirs wait, and those with some left go on."""
+    board, sent = c.regions.tasks, c.inputs
+    named = {"task_budget": sent.task, "day_budget": sent.day}
+    rules = replace(board.rules, **{name: _stored_budget(each) for name, each in named.items() if each is not UNSET})
+    used = [(name, task) for name, task in board.unfinished() if task.used]
+    changed = [(name, new) for name, task in used if (new := _under_new_budget(task, rules, c.now_ms)) != task]
+    return {"tasks": with_tasks(replace(board, rules=rules), changed)}
+
+
+def _stored_budget(sent: BudgetLimits) -> Budget | UnsetType:
+    return Budget(sent.tokens, sent.cost_micros) if sent.tokens or sent.cost_micros else UNSET
+
+
+def _under_new_budget(task: BoardTask, rules: TaskRules, now_ms: int) -> BoardTask:
+    waits_for_budget = task.state == "STUCK" and task.wait and task.wait.outcome == WaitCause.BUDGET
+    if not waits_for_budget:
+        return held_to_budget(task, rules, now_ms)
+    if spent := budgets.task_spent(rules, task):
+        return replace(task, wait=Wait(WaitCause.BUDGET.value, spent))
+    return replace(task, state="OPEN", wait=UNSET, since_ms=now_ms)

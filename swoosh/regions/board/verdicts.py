@@ -1,0 +1,152 @@
+"""Records the verdicts on a submission. One rejection opens the task again, and enough approvals accept it.
+
+A verdict names the commit that it is about, so nobody accepts what they have not seen. An author may not judge the
+task, unless they are an operator.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from msgspec import UNSET, Meta
+from msgspec.structs import asdict, replace
+
+from swoosh import limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.guards import is_revoked, signed_by_operator
+from swoosh.inputs import Count, Inputs, OptionalText, Text
+from swoosh.regions.board import attempts, goals, retries, usage
+from swoosh.regions.board.fields import check_signature
+from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, with_failure, with_named_task
+from swoosh.state import BoardTask, LineComment, PastVerdict
+from swoosh.state import Verdict as Review
+
+APPROVE, REJECT = "approve", "reject"
+QUOTE_CHARS_MAX = 1_000
+
+
+class NewComment(Inputs, frozen=True):
+    """Holds a comment on a line of a submission. ``LineComment`` explains the fields."""
+
+    file: Text
+    line: Count
+    text: Text
+    quote: Annotated[str, Meta(max_length=QUOTE_CHARS_MAX)] = ""
+    removed: bool = False
+
+
+Comments = Annotated[tuple[NewComment, ...], Meta(max_length=limits.COMMENTS_MAX)]
+
+
+@inputs
+class VerdictWithCommands(Inputs, frozen=True):
+    """Says ``approve`` or ``reject`` for exactly this commit (or evidence). A rejection says why.
+
+    The ``signature`` of an approval goes into the receipt of the merge. The ``comments`` of a rejection go to the next
+    attempt. The approval of a proposed plan adds its tasks, or in their place the ``tasks`` that an operator sends.
+    Only the acceptance commands in ``tasks`` are run.
+    """
+
+    task: str
+    commit: str
+    verdict: str
+    reason: OptionalText = ""
+    signature: str = ""
+    tasks: goals.TaskDrafts = ()
+    comments: Comments = ()
+
+    def __post_init__(self) -> None:
+        if self.verdict not in (APPROVE, REJECT):
+            raise ValueError(f"verdict: expected {APPROVE} or {REJECT}, got {self.verdict[:40]!r}")
+        if self.verdict == REJECT and not self.reason:
+            raise ValueError("reason: say what is wrong, so that the next one can mend it")
+        if self.comments and self.verdict != REJECT:
+            raise ValueError("comments: send them with a rejection, since no agent reads those of an approval")
+        check_signature(self.signature)
+
+
+@guard
+def verdict_awaited(c: Context) -> Verdict:
+    """Reads the task; refuses unless it awaits verdicts on exactly the named commit."""
+    name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return no_such_task(name)
+    if task.state != "DONE":
+        return refused(f"task {name} is {task.state}; only a task that is DONE awaits verdicts")
+    if c.inputs.commit != (task.commit or task.evidence):
+        return refused(f"the verdict is about {c.inputs.commit[:80]}, but the work is {task.commit or task.evidence}")
+    return passed(f"task {name} awaits verdicts on {c.inputs.commit}")
+
+
+@guard
+def judged_by_another(c: Context) -> Verdict:
+    """Reads the task's owner; refuses a verdict on one's own work, except from an operator."""
+    task = c.regions.tasks.entries.get(c.inputs.task)
+    if task is not None and task.owner == c.principal and not signed_by_operator(c):
+        return refused(f"{task.agent} did task {c.inputs.task}; another agent or a person must judge it")
+    return passed("another judges the work")
+
+
+@guard
+def judged_by_no_author(c: Context) -> Verdict:
+    """Reads the task's authors; refuses a verdict from the agent of an earlier attempt, unless an operator signs."""
+    task = c.regions.tasks.entries.get(c.inputs.task)
+    if task is not None and task.owner != c.principal and task.is_written_by(c.principal) and not signed_by_operator(c):
+        return refused(f"you wrote part of the work on task {c.inputs.task}; another agent or a person must judge it")
+    return passed("no earlier author judges the work")
+
+
+@guard
+def plan_fits(c: Context) -> Verdict:
+    """Reads the plan that a goal proposes; refuses an approval if the plan's tasks, or those that an operator sends
+    instead, cannot be added."""
+    sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
+    proposal = task.goal.proposal if task is not None and task.goal else ()
+    if sent.tasks and not (proposal and sent.verdict == APPROVE and signed_by_operator(c)):
+        return refused("only an operator's approval of a proposed plan can name other tasks; leave them out")
+    if not proposal or sent.verdict != APPROVE:
+        return passed("no plan is approved")
+    return goals.can_add_plan(c, sent.tasks or proposal)
+
+
+@effect
+def judge_task_v4(c: Context) -> Mapping[str, Any]:
+    """Record the verdict, and forget those of revoked identities.
+
+    A rejection fails the attempt, opens the task again and costs a try. An operator's approval accepts the task, and so
+    do enough other approvals unless the submission is held. When a goal is accepted, the tasks of its plan are added.
+    """
+    task, sent, rules = named_task(c), c.inputs, c.regions.tasks.rules
+    is_operator, is_rejection = signed_by_operator(c), sent.verdict == REJECT
+    verdicts = {by: review for by, review in task.verdicts.items() if not is_revoked(c, by)}
+    verdicts[c.principal] = Review(sent.verdict, sent.reason, UNSET if is_rejection else sent.signature or UNSET)
+    given = replace(past_verdict(c, sent.verdict, c.principal), base=task.base, change=task.change)
+    judged = replace(task, verdicts=verdicts, past_verdicts=past_verdicts_with(task, given))
+
+    if is_rejection:
+        judged = retries.reopened_for_next_attempt(judged, sent.reason, c.now_ms)
+        judged = replace(judged, attempts=attempts.attempts_after_rejection(task, "failed", sent.reason))
+        if not (task.goal and is_operator):  # asking for another plan is an ordinary part of planning
+            judged = with_failure(judged, rules)
+        return {"tasks": with_named_task(c, usage.held_to_budget(judged, rules, c.now_ms))}
+
+    is_accepted = is_operator or (len(verdicts) >= rules.approvals and not task.holds)
+    board = with_named_task(c, moved_to(judged, "ACCEPTED", c.now_ms) if is_accepted else judged)
+    if task.goal and is_accepted:
+        edited_plan = goals.stored_plan(sent.tasks)  # plan_fits has seen that only an operator sends one
+        plan = edited_plan or task.goal.proposal
+        board = goals.with_plan_added(board, sent.task, plan, c.now_ms, by_operator=bool(edited_plan))
+    return {"tasks": board}
+
+
+def past_verdict(c: Context, verdict: str, by: str) -> PastVerdict:
+    """Return the record of a verdict that is given now, with the step's commit, reason and comments."""
+    sent = c.inputs
+    comments = tuple(LineComment(**asdict(each)) for each in sent.comments)
+    return PastVerdict(named_task(c).claims, sent.commit, by, verdict, c.now_ms, sent.reason, comments)
+
+
+def past_verdicts_with(task: BoardTask, given: PastVerdict) -> tuple[PastVerdict, ...]:
+    """Return the latest verdicts on all of the task's submissions, ending with this one."""
+    return (*(task.past_verdicts or ()), given)[-limits.VERDICTS_KEPT :]

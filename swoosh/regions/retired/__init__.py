@@ -1,0 +1,10 @@
+"""Holds the rules that only older statecharts name. Nodes need them to replay old log entries.
+
+A file's name gives its region, and the last statechart that names any of its rules. A released file is never edited.
+Each has its own copies of the helpers that it needs, so that no change to a current rule can reach it.
+
+A statechart finds a rule by its name. So a retired effect may get inputs whose type is still current, and a current
+guard may get retired ones, although neither imports the other. Importing this package registers all retired rules.
+"""
+
+from swoosh.regions.retired import board_until_4, board_until_5  # noqa: F401
