@@ -236,6 +236,10 @@ rehearsal: $(STAMP) ## Rehearse replacing a simulated WHOOSH, rolling back and r
 whoosh-traffic: $(STAMP) ## Send 15,000 issues and 30 agents through HAProxy to WHOOSH's routes, while leaders are killed (SIZE=small, SEED=)
 	@$(BIN)/python -m chaos whoosh-traffic $(if $(SIZE),--size $(SIZE)) $(if $(SEED),--seed $(SEED))
 
+.PHONY: whoosh-councils
+whoosh-councils: $(STAMP) ## Take 20 councils of WHOOSH's agents through two cycles, while leaders are killed (SIZE=small, SEED=)
+	@$(BIN)/python -m chaos whoosh-councils $(if $(SIZE),--size $(SIZE)) $(if $(SEED),--seed $(SEED))
+
 .PHONY: deploy-check
 deploy-check: $(STAMP) ## Validate each file in deploy/ with a checker for its format; says which were skipped
 	@$(BIN)/python -m pytest -q -rs -m '' tests/deploy

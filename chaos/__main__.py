@@ -34,6 +34,7 @@ from chaos.power import scenario as power
 from chaos.power.disk import KINDS
 from chaos.soak import scenario as soak
 from chaos.soak.acts import DEFAULT_RELEASE
+from chaos.whoosh_traffic import council_scenario as whoosh_councils
 from chaos.whoosh_traffic import scenario as whoosh_traffic
 from cluster.chaos.plan import BadPlan
 from cluster.chaos.programs import Trouble, Unfit
@@ -217,6 +218,13 @@ def _parser() -> argparse.ArgumentParser:
     option("--size", choices=whoosh_traffic.SIZES, default="full")
     option("--seed", type=int, default=0, help="chooses the issues and the bursts")
     option("--keep", action="store_true", help="keep logs and stores")
+    option = add(
+        "whoosh-councils", lambda o, d: whoosh_councils.conduct(whoosh_councils.SIZES[o.size], o.seed, d),
+        "councils of WHOOSH's agents work through two cycles in tidal windows, while leaders are killed",
+    )  # fmt: skip
+    option("--size", choices=whoosh_councils.SIZES, default="full")
+    option("--seed", type=int, default=0, help="chooses the agents' roles, tasks and times")
+    option("--keep", action="store_true", help="keep logs, stores and repositories")
     option = add(
         "bench", lambda o, d: throughput.conduct(o.only, o.rounds, o.seconds, o.pairs, d),
         "rates of the SDK's requests, beside Restate and etcd and on each path into a cluster",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from typing import Any, NamedTuple
 
@@ -13,7 +13,6 @@ import aiohttp
 
 NO_RESPONSE = 0
 """The status of a request whose connection broke or timed out."""
-RETRIED = (NO_RESPONSE, HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE)
 TIMEOUT = aiohttp.ClientTimeout(total=15)
 RETRY_SECONDS = 1.0
 
@@ -45,6 +44,16 @@ class Refusal(NamedTuple):
         return f"{self.action} {self.response.status} {self.response.body.get('code')}"
 
 
+def is_transient(status: int) -> bool:
+    """Whether the manual says to repeat a request that got this status."""
+    return status in (NO_RESPONSE, HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE)
+
+
+def is_undecided(status: int) -> bool:
+    """Whether a request got a server's error or no answer, after which any HTTP client would repeat it."""
+    return status == NO_RESPONSE or status >= HTTPStatus.INTERNAL_SERVER_ERROR
+
+
 class Api:
     """The requests of all callers to one base URL, which ``session`` has."""
 
@@ -53,7 +62,15 @@ class Api:
         self.requests = 0
         self.refusals: list[Refusal] = []
 
-    async def call(self, action: str, path: str, headers: Mapping[str, str], body: bytes | None = None) -> Response:
+    async def call(
+        self,
+        action: str,
+        path: str,
+        headers: Mapping[str, str],
+        body: bytes | None = None,
+        *,
+        repeat_if: Callable[[int], bool] = is_transient,
+    ) -> Response:
         """GET the path, or POST the body, until the request is decided. ``action`` names it in the refusals."""
         while True:
             self.requests += 1
@@ -61,7 +78,7 @@ class Api:
             response = await self._try(path, headers, body)
             if not response.ok:
                 self.refusals.append(Refusal(action, response, sent, time.monotonic()))
-            if response.status not in RETRIED:
+            if not repeat_if(response.status):
                 return response
             await asyncio.sleep(response.retry_after)
 

@@ -1,0 +1,159 @@
+"""Takes councils of WHOOSH's agents through two cycles, with tidal windows and a real ``swoosh helper``.
+
+Agents and helper reach the nodes through HAProxy. The leader is killed just as an agent sends a result.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import random
+import time
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+from urllib.parse import quote
+
+import msgspec
+
+from chaos.whoosh_traffic import checks, council_checks
+from chaos.whoosh_traffic.checks import Document, Violation
+from chaos.whoosh_traffic.council_callers import CYCLES, Agents, Owner
+from chaos.whoosh_traffic.site import Site, Stalled, running_site, until_reached
+from chaos.whoosh_traffic.tide import PARTS, Part, Tide, logged_ms, steps_outside_windows
+from cluster.chaos.programs import LOOPBACK, SWOOSH, Program, free_port, ordered
+from cluster.chaos.result import Ending
+from cluster.http.connections import listening
+
+STALLED_PERIODS, STALLED_SECONDS = 3, 120.0
+"""The run has stalled if no result is answered and no plan is submitted for so many periods, plus so many seconds."""
+
+
+class Size(msgspec.Struct, frozen=True):
+    """Each plan has ``tasks`` tasks. A task takes up to one period of the tide."""
+
+    councils: int
+    agents: int
+    tasks: int
+    period_seconds: int
+    kills: int
+
+
+SIZES = {
+    "small": Size(councils=3, agents=4, tasks=4, period_seconds=6, kills=1),
+    "full": Size(councils=20, agents=30, tasks=5, period_seconds=60, kills=3),
+}
+
+
+class Result(msgspec.Struct, frozen=True):
+    """``results_in_review_window`` counts the results that were taken while the window for work was closed.
+    ``steps_checked`` counts the logged steps that have a window."""
+
+    size: Size
+    seed: int
+    seconds: int
+    results: int
+    results_in_review_window: int
+    results_repeated: int
+    tasks_read: int
+    steps_checked: dict[str, int]
+    requests: int
+    refusals: dict[str, int]
+    refusals_for_closed_window: int
+    violations: list[str]
+
+    @property
+    def ending(self) -> Ending:
+        """Whether everything held."""
+        return Ending.VIOLATED if self.violations else Ending.HELD
+
+
+async def conduct(size: Size, seed: int, directory: Path) -> Result:
+    """Run once in an empty directory.
+
+    Raises:
+        Unfit: haproxy is not installed.
+    """
+    port, names = free_port(), [f"chorus-{number}" for number in range(size.agents)]
+    discover = json.dumps([f"http://{LOOPBACK}:{port}/{name}" for name in names])
+    windows, tide = ("--windows", f"tidal:{size.period_seconds}"), Tide(size.period_seconds * 1000)
+    async with running_site(directory, *windows, whoosh=f"discover = {discover}") as site:
+        setting = json.dumps({"name": "council_review", "value": "optional"})
+        ordered(
+            "propose", "SETTING_SET", "--project", "@cluster", "--inputs", setting, *site.cluster.addressed("admin")
+        )
+        agents = Agents(site.api, site.agent_token, names, size.period_seconds, random.Random(seed))
+        folders = [directory / "repositories" / f"atlas-{number}" for number in range(size.councils)]
+        owners = [Owner(site.api, site.service_token, folder, size.tasks) for folder in folders]
+        command = (*SWOOSH, "helper", "--key", site.cluster.keys / "proposer.pem", "--endpoint", site.url)
+        with closing(Program(directory / "helper.log", *command, cwd=directory)) as helper:
+            helper.start()
+            async with listening(agents.app(), LOOPBACK, port):
+                start = time.monotonic()
+                violations = await _work(site, size, owners, agents)
+        seconds, requests, refused = round(time.monotonic() - start), site.api.requests, list(site.api.refusals)
+        await site.cluster.agreed()
+        listed = await site.all_tasks()
+        read = [await site.read(f"/api/v1/tasks/{quote(task['id'], safe='')}") for task in listed]
+        records: list[Document] = []
+        for owner in owners:
+            logged = [record async for record in site.log(owner.council)]
+            violations += council_checks.log(owner, logged)
+            records += logged
+    violations += [
+        *council_checks.refusals(refused, site.failovers),
+        *council_checks.waits(refused, tide, time.time() - time.monotonic()),
+        *council_checks.tasks(owners, agents.sent, listed),
+        *council_checks.single_reads(listed, read),
+        *steps_outside_windows(records, tide),
+    ]
+    results = [record for record in records if record["transition_name"] in council_checks.RESULTS]
+    return Result(
+        size=size,
+        seed=seed,
+        seconds=seconds,
+        results=len(results),
+        results_in_review_window=sum(tide.part_at(logged_ms(record)) is Part.REVIEW for record in results),
+        results_repeated=agents.repeated,
+        tasks_read=len(read),
+        steps_checked=dict(Counter(step for record in records if (step := record["transition_name"]) in PARTS)),
+        requests=requests,
+        refusals=dict(Counter(each.kind for each in refused).most_common()),
+        refusals_for_closed_window=sum(map(council_checks.is_for_closed_window, refused)),
+        violations=checks.summary(violations),
+    )
+
+
+async def _work(site: Site, size: Size, owners: Sequence[Owner], agents: Agents) -> list[Violation]:
+    """Let the callers work until every council has submitted twice, or until they stall."""
+    results, patience = size.councils * CYCLES * size.tasks, STALLED_PERIODS * size.period_seconds + STALLED_SECONDS
+
+    def progress() -> int:
+        return agents.answered + sum(owner.submissions for owner in owners)
+
+    async def kill_leaders() -> None:
+        for number in range(1, size.kills + 1):
+            await until_reached(number * results // (size.kills + 2), lambda: len(agents.sent), patience)
+            leader = await site.cluster.ready()
+            if len(agents.sent) < results:
+                agents.is_sending.clear()
+                await agents.is_sending.wait()
+            print(f"  killing the leader, {leader}, at result {len(agents.sent)} of {results}", flush=True)
+            await site.kill(leader)
+
+    violations = []
+    try:
+        async with asyncio.TaskGroup() as group:
+            working = group.create_task(agents.run())
+            group.create_task(kill_leaders())
+            for number, owner in enumerate(owners):
+                group.create_task(owner.run(edits_early=number % 2 == 0))
+            await until_reached(results + size.councils * CYCLES, progress, patience)
+            working.cancel()
+    except* Stalled:
+        submitted = sum(owner.submissions for owner in owners)
+        violations.append(
+            Violation("the councils stalled", f"after {len(agents.sent)} results, {submitted} submissions")
+        )
+    return violations

@@ -1,0 +1,114 @@
+"""What both scenarios share: three nodes behind HAProxy, the kill of their leader, and reading what they hold."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+import time
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, closing
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import aiohttp
+
+from chaos.live.outside import Haproxy
+from chaos.live.tools import require
+from chaos.whoosh_traffic.api import Api, bearer
+from chaos.whoosh_traffic.checks import Document, Failover
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.programs import Trouble
+
+HEALTH_CHECK_SECONDS = 1.0
+"""How long HAProxy's configuration takes to notice that a node is ready."""
+LOOK_SECONDS = 0.02
+PAGE = 500
+CONFIGURATION = '[whoosh]\ntokens = "tokens.age"\ngitea_secret = "gitea.age"\nrate_per_minute = 1000000'
+
+
+class Stalled(Exception):
+    """Work is unfinished, and the agents have stopped making progress."""
+
+
+@dataclass(frozen=True)
+class Site:
+    """A running cluster, the address and a client of its load balancer, and its callers' secrets."""
+
+    cluster: LiveCluster
+    url: str
+    api: Api
+    service_token: str
+    agent_token: str
+    webhook_secret: str
+    failovers: list[Failover] = field(default_factory=list)
+
+    async def kill(self, leader: str) -> None:
+        """Kill the leader at once, and start it again when the others have elected a new one."""
+        start = time.monotonic()
+        self.cluster.kill(leader)
+        await self.cluster.ready()
+        self.failovers.append(Failover(start, time.monotonic() + HEALTH_CHECK_SECONDS))
+        self.cluster.start(leader)
+
+    async def read(self, path: str) -> Document:
+        """Get a document.
+
+        Raises:
+            Trouble: the request was refused.
+        """
+        response = await self.api.call("read", path, bearer(self.service_token))
+        if not response.ok:
+            raise Trouble(f"GET {path} got {response.status}: {response.body}")
+        return response.body
+
+    async def all_tasks(self) -> list[Document]:
+        """Read the tasks of all projects."""
+        tasks: list[Document] = []
+        while page := (await self.read(f"/api/v1/tasks?limit={PAGE}&offset={len(tasks)}"))["tasks"]:
+            tasks += page
+        return tasks
+
+    async def log(self, project: str) -> AsyncIterator[Document]:
+        """Read the records of a project's write-ahead log."""
+        start = 1
+        while start is not None:
+            page = await self.read(f"/wal?project={project}&from={start}&limit={PAGE}")
+            for record in page["records"]:
+                yield record
+            start = page["next"]
+
+
+@asynccontextmanager
+async def running_site(directory: Path, *options: str, whoosh: str = "") -> AsyncIterator[Site]:
+    """Make and start a cluster with these options of ``swoosh init``, and further lines for its section ``[whoosh]``.
+
+    Raises:
+        Unfit: haproxy is not installed.
+    """
+    require("haproxy")
+    service_token, agent_token, webhook_secret = (secrets.token_hex(16) for _ in range(3))
+    cluster = LiveCluster.create(directory / "cluster", *options)
+    cluster.seal("tokens.age", f"forge service {service_token}\nswarm agent {agent_token}")
+    cluster.seal("gitea.age", webhook_secret)
+    cluster.configure(f"{CONFIGURATION}\n{whoosh}")
+    with closing(cluster), closing(Haproxy.of_nodes(directory, cluster.endpoints)) as balancer:
+        cluster.start()
+        await cluster.ready()
+        balancer.start()
+        async with aiohttp.ClientSession(balancer.url, connector=aiohttp.TCPConnector(limit=0)) as session:
+            yield Site(cluster, balancer.url, Api(session), service_token, agent_token, webhook_secret)
+
+
+async def until_reached(goal: int, count: Callable[[], int], stalled_seconds: float) -> None:
+    """Wait until a count has reached the goal.
+
+    Raises:
+        Stalled: it has not grown for so many seconds.
+    """
+    seen, seen_at = 0, time.monotonic()
+    while (reached := count()) < goal:
+        if reached > seen:
+            seen, seen_at = reached, time.monotonic()
+        elif time.monotonic() - seen_at > stalled_seconds:
+            raise Stalled
+        await asyncio.sleep(LOOK_SECONDS)
