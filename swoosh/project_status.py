@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from swoosh import canonical, retry_hints
-from swoosh.catalog import Registry
+from swoosh.catalog import INPUTS, Context, Registry, judge
 from swoosh.chart import Chart
 from swoosh.council_review import CouncilReview
 from swoosh.proposal import CLUSTER
@@ -224,7 +224,17 @@ class _Waits:
         elif council.phase == "ELECT":
             yield self._election()
         elif wants_tools and ingestion.phase == "READY" and not has_tools:
-            yield self._helpers_step("the council's tools to be checked", "COUNCIL_TOOLING_SYNCED")
+            yield self._tools()
+
+    def _tools(self) -> Awaited:
+        step, pins = "COUNCIL_TOOLING_SYNCED", self._regions.council.tool_pins
+        inputs = {"content_hash": self._regions.ingestion.content_hash, "pins": pins}
+        if not (reasons := self._helpers_refusal(step, inputs)):
+            return self._helpers_step("the council's tools to be checked", step)
+        if pins:
+            return Awaited(f"its pinned tools ({reasons[0]})", Party.OPERATOR, step)
+        none = Remedy("To say that it uses none", self._propose(step, **inputs))
+        return Awaited("the pins of its tools, since the cluster knows tool servers", Party.OPERATOR, step, (none,))
 
     def _election(self) -> Awaited:
         council = self._regions.council
@@ -243,6 +253,10 @@ class _Waits:
             return
         elif environment.assets:
             yield Awaited("a report that its environment is healthy", Party.EFFECT_RECEIVER, "ENVIRONMENT_HEALTHY")
+        elif self._helpers_refusal("ENVIRONMENT_HEALTHY", {"content_hash": ingestion.content_hash}):
+            none = Remedy("To say that it needs none", self._command("worker", "provision", "--no-assets"))
+            what = "its assets to be allocated, since the cluster has an effect receiver"
+            yield Awaited(what, Party.OPERATOR, "ENVIRONMENT_CAPACITY_ALLOCATED", (none,))
         else:
             yield self._helpers_step("its environment to be prepared", "ENVIRONMENT_HEALTHY")
 
@@ -344,6 +358,30 @@ class _Waits:
         if opens_in_ms := self._opens_in_ms(step):
             return Awaited(what, Party.CLOCK, step, (), opens_in_ms)
         return Awaited(what, Party.HELPER, step, (Remedy("If no helper runs, start one", "swoosh helper"),))
+
+    def _helpers_refusal(self, step: str, inputs: dict[str, Any]) -> list[str]:
+        """Return the reasons for which the guards of a step would refuse these inputs from anybody but an operator."""
+        transition = self._chart.project.transitions[step]
+        context = Context(
+            project=self._id,
+            regions=self._regions,
+            registry=self._registry,
+            transition=transition,
+            chart_hash=self._chart.hash,
+            chart_version=int(self._chart.version),
+            inputs=msgspec.convert(inputs, INPUTS[transition.inputs]),
+            signer="",
+            principal="",
+            hlc=self._regions.hlc_last.hlc,
+            window_id="",
+            evidence=(),
+            log_index=0,
+            stamp_us=self._now_ms * 1000,
+            voters=(),
+            trusting=False,
+        )
+        outcomes = (judge(name, context) for name in transition.guards)
+        return [reason for outcome in outcomes if not outcome.ok for reason in outcome.reasons]
 
     def _opens_in_ms(self, step: str) -> int | None:
         window, active = self._chart.project.transitions[step].window, self._regions.execution.active_window_id

@@ -62,7 +62,8 @@ async def hand_in(client: Client, text: bytes) -> tuple[str, str, str]:
 def _became(answer: dict[str, Any]) -> tuple[str, str]:
     """The result and the reason in a node's answer: for a vote, an ignored message or a proposal."""
     if "votes" in answer:
-        return answer["became"], f"{answer['project']}: {answer['votes']} of {answer['threshold']} to {answer['vote']}"
+        count = f"{answer['votes']} of {answer['threshold']} to {answer['vote']}"
+        return answer["became"], f"{answer['project']}: {'already decided' if answer['became'] == 'settled' else count}"
     if "became" in answer:
         return answer["became"], answer["reason"]
     became = "applied before" if answer["duplicate"] else "applied"

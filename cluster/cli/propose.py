@@ -109,7 +109,7 @@ def propose(
 @click.command(epilog="Example: swoosh explain INGESTION_SOURCES_RESOLVED --project atlas --key me.pem")
 @click.argument("transition", required=False, shell_complete=complete_transition)
 @_intent
-@key_option("The signer's key")
+@key_option("The signer's key, to check a transition", required=False)
 @connected
 def explain(
     connection: Connection,
@@ -118,7 +118,7 @@ def explain(
     inputs: str,
     window_id: str,
     evidence: tuple[str, ...],
-    key: Key,
+    key: Key | None,
 ) -> None:
     """Show whether TRANSITION would be accepted now, without changing anything.
 
@@ -132,6 +132,8 @@ def explain(
         click.echo(legible("\n".join(status_lines(project, status, with_steps=True))))
         say("`swoosh transitions NAME` lists the inputs of a transition, and `swoosh explain NAME` checks it.")
         return
+    if key is None:
+        raise click.UsageError("a transition is checked for one signer; name that signer's key with --key")
 
     async def ask(client: Client) -> dict[str, Outcome]:
         await _check_named(client, project, values)

@@ -105,7 +105,9 @@ _GUARDS_V1 = {
         {"quorum_certificate", "operator_or_quorum", "council_quorate", "quorate_or_formed", "electorate_valid"}
     ),
     "PolicyOK": frozenset({"policy_clear", "content_clear"}),
-    "MCPHealthy": frozenset({"tools_green", "tools_green_or_unused", "tools_green_or_unused_v2"}),
+    "MCPHealthy": frozenset(
+        {"tools_green", "tools_green_or_unused", "tools_green_or_unused_v2", "tools_pinned_or_unneeded"}
+    ),
 }
 _GATES_V1 = {Code.NOT_LICENSED: "LicenseOK", Code.QUARANTINED: "PolicyOK"}
 

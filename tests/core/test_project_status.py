@@ -97,6 +97,19 @@ def test_the_offered_command_ends_the_wait_for_an_operator(transition, inputs, c
     assert (status(solo).condition, status(solo).needs_person) == (Condition.RUNNING, False)
 
 
+def test_where_tools_and_a_receiver_are_known_a_new_project_waits_for_an_operator_and_not_the_helper():
+    solo = Solo(the_chart())
+    steer.drive(solo, lambda regions: regions.ingestion.phase == "READY" and regions.council.phase == "TOOLING_SYNC")
+    assert {each.who for each in status(solo).waiting_for} == {Party.HELPER}
+    solo.fact("tool", "git", {"reachable": True, "version": "2"})
+    solo.fact("capacity", "default", {"units_free": 9})
+    tools, assets = status(solo).waiting_for
+    assert (tools.who, assets.who) == (Party.OPERATOR, Party.OPERATOR)
+    assert assets.remedies[0].command == "swoosh worker provision --no-assets --project default"
+    type_proposal(solo, tools.remedies[0].command)
+    assert status(solo).waiting_for == (assets,)
+
+
 def test_a_board_waits_for_its_tasks_and_a_closed_project_for_nothing():
     solo = Solo(the_chart())
     solo.project = "atlas"

@@ -103,6 +103,9 @@ async def test_a_repeated_result_gets_its_first_answer_also_in_a_later_cycle(des
         go_on()
         assert first_answer(await post(ask, "complete", result="Use LR.")) == first_answer(completed)
     assert desk.regions.execution.tasks["parser"].state == "OPEN"
+    end_cycle(desk)
+    assert first_answer(await post(ask, "complete", result="Use LR.")) == first_answer(completed)
+    assert (await post(ask, "complete", result="Something new.")).status == 409
 
 
 async def test_the_same_claim_is_a_new_one_when_the_same_plan_is_locked_again(desk, ask):

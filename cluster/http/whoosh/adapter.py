@@ -216,13 +216,19 @@ async def _has_booted(request: web.Request, project_id: str) -> bool:
 
 def answer_repeat(request: web.Request, call: Call, project_id: str, done: AlreadyDone) -> web.Response:
     """Answer with the recorded outcome of the request. If another request has done the same, just report success."""
-    node = request.app[NODE]
+    if (first := first_answer(request, call, project_id, done)) is not None:
+        return first
+    project = request.app[NODE].machine.project(project_id) or state.absent(project_id)
+    return responses.ok({"success": True, "duplicate": True, "state_hash": project.state_hash, **done.says})
+
+
+def first_answer(request: web.Request, call: Call, project_id: str, done: AlreadyDone) -> web.Response | None:
+    """Return the answer that this request got in one of the generations, if it was applied in any."""
     for generation in done.generations:
         for key in dict.fromkeys(_key(request, call, project_id, asked, generation) for asked in (done.asked, None)):
-            if first := transition.recorded(node, project_id, key):
+            if first := transition.recorded(request.app[NODE], project_id, key):
                 return responses.for_whoosh(first, done.says, created=False)
-    project = node.machine.project(project_id) or state.absent(project_id)
-    return responses.ok({"success": True, "duplicate": True, "state_hash": project.state_hash, **done.says})
+    return None
 
 
 def epochs_before(project: Project, region: str) -> range:

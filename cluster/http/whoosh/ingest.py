@@ -56,7 +56,7 @@ async def post_ingest(request: web.Request) -> web.Response:
     if "TASKS_ADDED" not in node.chart.project.transitions:
         return await add_sources(request, call, project_id, listed or as_sources(issue))
     if not listed:
-        await add_repository(request, call, project_id, where)
+        await offer_repository(request, call, project_id, where)
     elif (resolved := await add_sources(request, call, project_id, listed)).status != HTTPStatus.OK:
         return resolved
     return await adapter.propose(request, call, project_id, partial(_added, node, issue, wanted), is_current=True)
@@ -114,21 +114,31 @@ async def add_sources(request: web.Request, call: Call, project_id: str, wanted:
     return await _change_sources(request, call, project_id, partial(_resolved, wanted))
 
 
+async def offer_repository(request: web.Request, call: Call, project_id: str, where: tuple[str, ...]) -> None:
+    """Let the repository of an issue be a source, if it can become one now. A refusal need not stop the issue, since
+    the next one brings the repository again. The caller has just done a linearizable read."""
+    project = request.app[NODE].machine.project(project_id)
+    if project is None or _needs_repository(project, where):
+        await add_repository(request, call, project_id, where)
+
+
 async def add_repository(
     request: web.Request, call: Call, project_id: str, where: tuple[str, ...], warnings: Sequence[str] = ()
 ) -> web.Response:
-    """Let the repository of an issue be a source, if it can become one now. A refusal need not stop the issue, since
-    the next one brings the repository again. The caller has just done a linearizable read."""
+    """Do what ``offer_repository`` does, for a request that asks for nothing else, and answer it."""
     says = {"project_id": project_id, "sources": list(where[:1]), **adapter.warned(warnings)}
 
     def intent_for(project: Project) -> Decision:
-        intent = _resolved(where[:1], project) if _needs_repository(project, where) else None
-        return intent._replace(says=says) if isinstance(intent, Intent) else AlreadyDone(says, ())
+        if not _needs_repository(project, where):
+            return _already_a_source(where[:1], project, says)
+        return _resolved(where[:1], project)._replace(says=says)
 
-    project = request.app[NODE].machine.project(project_id)
-    if project is not None and not _needs_repository(project, where):
-        return adapter.answer_repeat(request, call, project_id, AlreadyDone(says, ()))
     return await _change_sources(request, call, project_id, intent_for)
+
+
+def _already_a_source(wanted: tuple[str, ...], project: Project, says: Mapping[str, Any]) -> AlreadyDone:
+    generations = ((epoch,) for epoch in adapter.epochs_before(project, "Ingestion"))
+    return AlreadyDone(says, generations, asked={"sources": list(wanted)})
 
 
 async def _change_sources(request: web.Request, call: Call, project_id: str, intent_for: IntentFor) -> web.Response:
@@ -160,8 +170,7 @@ def _resolved(wanted: tuple[str, ...], project: Project) -> Intent | AlreadyDone
     says = {"project_id": project.id, "sources": list(wanted)}
     held, epoch = regions.ingestion, regions.epoch.get("Ingestion", 0)
     if held.phase != "DISCOVER" and set(wanted) <= set(held.source_set):
-        generations = ((epoch,) for epoch in adapter.epochs_before(project, "Ingestion"))
-        return AlreadyDone(says, generations, asked={"sources": list(wanted)})
+        return _already_a_source(wanted, project, says)
     if held.phase == "DISCOVER" and held.last_error != MORE_SOURCES:
         return Intent("INGESTION_SOURCES_RESOLVED", {"sources": list(wanted)}, (epoch,), says=says)
     every = sorted({*held.source_set, *wanted})

@@ -31,6 +31,7 @@ from swoosh.state import AttemptOutcome, BoardTask, FinishedTask, Project, Proje
 
 IntentForTask = Callable[[Call, Project, "Found", Task | BoardTask, Generation], Decision]
 TASKS = web.AppKey("tasks_by_status", TasksByStatus)
+CYCLES_SEARCHED = 64
 LEASE_MS = 24 * 3600 * 1000
 """How long a claim lasts. The cluster gives a task back before, once its agent counts as gone."""
 
@@ -202,8 +203,14 @@ async def _of_task(request: web.Request, intent: IntentForTask, *, usual_state: 
             return unknown(named)
         if not isinstance(task, FinishedTask):
             return intent(call, project, found, task, _generation(project, task))
-        if isinstance(repeat := intent(call, project, found, task.task, _generation(project, task)), AlreadyDone):
-            return repeat
+        match intent(call, project, found, task.task, _generation(project, task)):
+            case AlreadyDone() as repeat:
+                return repeat
+            case Intent(says=says, repeats=repeats):
+                if (first := adapter.first_answer(request, call, project.id, AlreadyDone(says, repeats))) is not None:
+                    return first
+            case _:
+                pass
         reason = f"task {found.name} is finished, and its plan has ended"
         return responses.conflict(reason, retryable=False, help="Choose a task from GET /api/v1/tasks?status=open.")
 
@@ -241,12 +248,17 @@ def _ended(
     elif result.text:
         says |= adapter.warned(["result: its text is not kept until an admin runs `swoosh upgrade activate`"])
     transition = "EXECUTION_TASK_COMPLETED_LATE" if is_late else "EXECUTION_TASK_COMPLETED"
-    # The agent may have missed the answer to its result in the last cycle, and the next plan has this id too.
-    regions = as_project(project.regions)
-    earlier = regions.results.entries.get(f"{found.name}@{regions.cycle - 1}")
-    is_its_task = call.principal in (task.owner, task.last_owner)
-    repeats = (_generation(project, earlier),) if earlier and not is_its_task else ()
+    holds_it = call.principal == (task.owner if task.state == "CLAIMED" else task.last_owner)
+    repeats = () if holds_it else _generations_in_earlier_cycles(project, found.name)
     return Intent(transition, inputs, generation, repeats, says=says)
+
+
+def _generations_in_earlier_cycles(project: Project, name: str) -> tuple[Generation, ...]:
+    """The generations of the finished tasks that had this id before, whose results an agent may still repeat."""
+    regions = as_project(project.regions)
+    cycles = range(regions.cycle - 1, max(0, regions.cycle - 1 - CYCLES_SEARCHED), -1)
+    earlier = filter(None, (regions.results.entries.get(f"{name}@{cycle}") for cycle in cycles))
+    return tuple(_generation(project, task) for task in earlier)
 
 
 def _is_late(call: Call, task: Task | BoardTask, result: Result) -> bool:

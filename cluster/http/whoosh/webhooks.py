@@ -164,7 +164,7 @@ async def _follow(request: web.Request, call: Call, event: IssueEvent) -> web.Re
     if is_source and not (meaning.releases or meaning.reopens):
         return await ingest.add_repository(request, call, project_id, where, [_unreleased(TASK, event)])
     if is_source:
-        await ingest.add_repository(request, call, project_id, where)
+        await ingest.offer_repository(request, call, project_id, where)
     return await _follow_task(request, call, project_id, event, meaning)
 
 
