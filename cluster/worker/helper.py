@@ -186,7 +186,14 @@ class Helper:
             await discovery.check_push(connection, (await board.read()).rules.base, self.clock)
             await discovery.create_label(connection, found)
             issues.append(
-                IssueSync(board, forge, self.clock, board.tell, has_arrived=delivering.has_arrived, label=LABEL)
+                IssueSync(
+                    board,
+                    forge,
+                    self.clock,
+                    board.tell,
+                    is_on_base_branch=delivering.base_branch.is_on_base_branch,
+                    label=LABEL,
+                )
             )
         board.tell(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
         await until_one_ends(delivering.run(), *(each.run() for each in issues))

@@ -220,7 +220,7 @@ def test_closing_drops_a_task_with_a_pull_request_unless_that_is_merged(followed
 
 def test_closing_keeps_a_task_whose_change_a_bot_has_pushed(followed):
     followed.deliver()
-    followed.has_arrived.return_value = True
+    followed.is_on_base_branch.return_value = True
     followed.forge.close("grace", 1)
     followed.wait()
     assert followed.task().state == "ACCEPTED"
@@ -228,12 +228,12 @@ def test_closing_keeps_a_task_whose_change_a_bot_has_pushed(followed):
 
 def test_closing_drops_a_delivered_task_only_when_the_base_branch_can_be_read(followed):
     followed.deliver()
-    followed.has_arrived.side_effect = RemoteAway("origin does not answer")
+    followed.is_on_base_branch.side_effect = RemoteAway("origin does not answer")
     followed.forge.close("grace", 1)
     followed.wait(15)
     assert followed.task().state == "ACCEPTED"
     assert "unknown whether the base branch has its work: origin does not answer" in followed.said[-1]
-    followed.has_arrived.side_effect = None
+    followed.is_on_base_branch.side_effect = None
     followed.wait()
     assert followed.task().state == "DROPPED"
 

@@ -78,7 +78,7 @@ class Project:
         said = []
         self.forge.open_issue("grace", TASK, labels=["swoosh"])
         never = AsyncMock(return_value=False)
-        sync = IssueSync(self.board, self.forge.client("ada"), SystemClock(), said.append, has_arrived=never)
+        sync = IssueSync(self.board, self.forge.client("ada"), SystemClock(), said.append, is_on_base_branch=never)
         await sync.catch_up()
         self.forge.pass_time(120)
         getattr(self.forge, deed)("grace", 1, *words)

@@ -36,7 +36,7 @@ class Site(SystemClock):
         said: what the helpers have said.
         sent: the transitions that helpers have proposed.
         repository: the address that the project has for it.
-        has_arrived: stands in for the merger's look at the base branch.
+        is_on_base_branch: stands in for the merger's look at the base branch.
         unanswered: how many of the helpers' next steps take effect without an answer.
     """
 
@@ -47,7 +47,7 @@ class Site(SystemClock):
         self.forge.step_ms = 0
         self.said, self.sent, self.running, self.listeners = [], [], [], []
         self.repository, self.unanswered = self.forge.remote, 0
-        self.has_arrived = AsyncMock(return_value=False)
+        self.is_on_base_branch = AsyncMock(return_value=False)
 
     def __enter__(self):
         return self
@@ -74,7 +74,7 @@ class Site(SystemClock):
 
     def helper(self, user="ada", client=None):
         forge = client or self.forge.client(user)
-        return IssueSync(_Board(self), forge, self, self.said.append, has_arrived=self.has_arrived)
+        return IssueSync(_Board(self), forge, self, self.said.append, is_on_base_branch=self.is_on_base_branch)
 
     def start(self, user="ada", client=None):
         sync = self.helper(user, client)

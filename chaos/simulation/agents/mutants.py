@@ -16,11 +16,13 @@ from chaos.simulation.agents.truth import Guarantee
 from chaos.simulation.mutants import Mutant, wrap
 from cluster.agents.evidence import examiner
 from cluster.agents.local.plan_sync import PlanSync
-from cluster.agents.merging import merger, target
+from cluster.agents.merging import queue_driver, target
 from cluster.agents.merging.batches import Batches
 from cluster.agents.merging.log import QueueLog, Snapshot
+from cluster.agents.merging.progress import Progress
+from cluster.agents.merging.queue_driver import MergeQueueDriver
 from cluster.agents.merging.reasons import Reasons
-from cluster.agents.merging.target import Progress, TargetKeeper
+from cluster.agents.merging.target import TargetKeeper
 from cluster.agents.policy import agent_requests, outcomes, queue, replies, scheduling, submission, supervision, sync
 from cluster.agents.policy.availability import Availability
 from cluster.agents.policy.evidence.conclusions import NOT_RUN
@@ -192,14 +194,14 @@ def _move_by_force() -> None:
 
 
 def _report_from_ancestry() -> None:
-    async def report(self: merger.Merger, snapshot: Snapshot, seen: Target) -> Progress:
+    async def report(self: MergeQueueDriver, snapshot: Snapshot, seen: Target) -> Progress:
         for name, task in snapshot.waiting.items():
             if await self._repository.contains(seen.tip, task.commit):
                 await self._log.merged(name, task, seen.tip)
                 return Progress.CHANGED
         return Progress.NOTHING
 
-    wrap(merger.Merger, "_report", lambda _: report)
+    wrap(MergeQueueDriver, "record_merges", lambda _: report)
 
 
 def _restore_by_force() -> None:
@@ -369,7 +371,12 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.MERGED_ONCE,
-        ("overlook-a-merge", 6625, "a merger does not find the merges on the target", _always(merger, "landed", None)),
+        (
+            "overlook-a-merge",
+            6625,
+            "a merger does not find the merges on the target",
+            _always(queue_driver, "landed", None),
+        ),
     ),
     **_of(
         Guarantee.TARGET_KEPT,

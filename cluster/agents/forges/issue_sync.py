@@ -99,7 +99,7 @@ class IssueSync:
     Args:
         board: its key needs the role proposer:execution.
         say: is told of each trouble once, and of its end.
-        has_arrived: as ``Merger.has_arrived``.
+        is_on_base_branch: says whether the base branch has the change of a task's open pull request.
         label: releases an issue as a task.
     """
 
@@ -110,11 +110,11 @@ class IssueSync:
         clock: Clock,
         say: Callable[[str], None],
         *,
-        has_arrived: Callable[[str, BoardTask], Awaitable[bool]],
+        is_on_base_branch: Callable[[str, BoardTask], Awaitable[bool]],
         label: str = "swoosh",
     ) -> None:
         self._board, self._forge, self._clock, self._say = board, forge, clock, say
-        self._has_arrived = has_arrived
+        self._is_on_base_branch = is_on_base_branch
         self._reader = IssueReader(forge, clock, label)
         self._claims = CommentClaims(board, forge.kind.value, clock)
         self._followed: dict[int, _Followed] = {}
@@ -266,7 +266,7 @@ class IssueSync:
         if await self._reader.is_merged(task):
             return True
         try:
-            return await self._has_arrived(name, task)
+            return await self._is_on_base_branch(name, task)
         except (RepositoryError, OSError) as error:
             raise ForgeError(f"it is unknown whether the base branch has its work: {error}") from error
 

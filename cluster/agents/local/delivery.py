@@ -87,7 +87,14 @@ class Deliverer:
                 tells_news=False,
             )
             self._issues = (
-                IssueSync(self._board, forge, self._clock, self._say, has_arrived=merger.has_arrived, label=LABEL)
+                IssueSync(
+                    self._board,
+                    forge,
+                    self._clock,
+                    self._say,
+                    is_on_base_branch=merger.base_branch.is_on_base_branch,
+                    label=LABEL,
+                )
                 if forge
                 else None
             )

@@ -1,4 +1,4 @@
-"""Keeps the target at the base branch, in a project whose forge merges.
+"""Reads the base branch, and keeps the target at it, in a project whose forge merges.
 
 Agents then begin on the base branch itself. The target still follows it, for agents of earlier releases and for the day
 on which the rule is removed. That needs no check, and nothing waits for it.
@@ -6,14 +6,17 @@ on which the rule is removed. That needs no check, and nothing waits for it.
 
 from __future__ import annotations
 
+from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RemoteAway, RepositoryError
-from cluster.agents.merging.interfaces import MergeRepository
+from cluster.agents.merging.interfaces import Conflict, MergeRepository
+from cluster.agents.merging.pull_trials import delivered_change
 from cluster.agents.merging.warnings import Warnings
 from cluster.agents.policy.merge_problems import Problem
-from cluster.agents.policy.target import TARGET, Target, merged_tasks
+from cluster.agents.policy.pull_dependencies import delivered_work
+from cluster.agents.policy.target import TARGET, Change, Target, merged_tasks
 from cluster.agents.policy.text import listed
 from swoosh.client import Board
-from swoosh.state import MergeQueue, MergeWarning
+from swoosh.state import BoardTask, MergeQueue, MergeWarning, TaskRules
 
 _TASKS_NAMED = 10
 
@@ -43,6 +46,15 @@ class BaseBranch:
         if rules.delivery and target != self._left:
             await self._follow(target, queue)
         return Target(rules.base, target.base_tip, target.base_tip, rules)
+
+    async def is_on_base_branch(self, name: str, task: BoardTask) -> bool:
+        """Return whether the base branch has the change of a task's open pull request, however it got there.
+
+        Raises:
+            RepositoryError, OSError: the branch cannot be read.
+            Unavailable: no node answered in time.
+        """
+        return task.is_delivered and await contains_delivered_change(self._repository, await self.sync(), name, task)
 
     async def _follow(self, target: Target, queue: MergeQueue) -> None:
         repository, tip = self._repository, target.base_tip
@@ -79,3 +91,20 @@ class BaseBranch:
         advice = f"Merge {target.branch} into it at the forge, or give that up: swoosh target reset {base}"
         self._warnings.warn(MergeWarning(Problem.TARGET_AHEAD, text, advice, commit=target.tip))
         return False
+
+
+async def contains_delivered_change(repository: MergeRepository, base: Target, name: str, task: BoardTask) -> bool:
+    """Return whether ``base`` has all of a task's delivered change. An empty change never counts."""
+    work = delivered_work(name, task)
+    if not await repository.has(work.head, task_branch(name)):
+        return False
+    change = await delivered_change(repository, work, base.tip)
+    if change.before is None or (work.base and not await repository.changed_files(change.before, change.after)):
+        return False
+    return await contains_change(repository, base.tip, change, base.rules)
+
+
+async def contains_change(repository: MergeRepository, commit: str, change: Change, rules: TaskRules) -> bool:
+    """Return whether a commit has all of a change, so that applying the change again does nothing."""
+    again = await repository.apply(commit, change, rules, runs_tools=False)
+    return not isinstance(again, Conflict) and again.tree == await repository.tree(commit)

@@ -14,9 +14,9 @@ from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import ConflictReport, QueueLog, Snapshot
 from cluster.agents.merging.messages import Landing
 from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.progress import Progress
 from cluster.agents.merging.reasons import Reasons, file_conflict
 from cluster.agents.merging.recorded_checks import RecordedChecks
-from cluster.agents.merging.target import Progress
 from cluster.agents.policy import queue
 from cluster.agents.policy.merge_problems import Problem, submission_error
 from cluster.agents.policy.queue import Candidate, Results

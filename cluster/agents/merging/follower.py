@@ -16,7 +16,8 @@ from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import QueueLog, Recorded, Snapshot
 from cluster.agents.merging.messages import Messages
 from cluster.agents.merging.notes import Notes
-from cluster.agents.merging.target import DoesNotFit, Progress, TargetKeeper, rebuilt_branch
+from cluster.agents.merging.progress import Progress
+from cluster.agents.merging.target import DoesNotFit, TargetKeeper, rebuilt_branch
 from cluster.agents.policy.following import decision, texts
 from cluster.agents.policy.following.decision import Comparison
 from cluster.agents.policy.following.work import Work
@@ -27,6 +28,8 @@ from swoosh.state import MergeWarning
 
 NOT_FOLLOWED = (Problem.COMMITS_LEFT_OUT, Problem.BASE_REWRITTEN, Problem.WORK_IN_DOUBT)
 """The warnings that say why the target does not follow. At most one of them holds."""
+WARNINGS = (*NOT_FOLLOWED, Problem.BASE_MISSING)
+"""These warnings apply only while the target follows the user's branch."""
 
 
 class _Situation(NamedTuple):

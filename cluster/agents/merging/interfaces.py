@@ -14,6 +14,8 @@ from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import Identity
 from swoosh.state import TaskRules
 
+REMOTE_LOOK_SECONDS = 60.0
+"""How often a merger reads the branches of a remote while nothing else is due."""
 OnStart = Callable[[], Awaitable[None]] | None
 
 

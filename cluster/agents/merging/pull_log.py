@@ -1,4 +1,4 @@
-"""The rule of delivery, and the steps on the board that follow from pull requests."""
+"""Takes the steps on the board that follow from pull requests."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from cluster.agents.policy.forge.pulls import Decline, Record, Reopen, RequestCh
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.agents.steps import FORBIDDEN, refused_by, with_text
 from cluster.runtime.clock import Clock
-from swoosh.client import Accepted, Board, Outcome, Refused
-from swoosh.state import BoardTask, Delivery, LineComment, TaskRules
+from swoosh.client import Accepted, Board, Outcome
+from swoosh.state import BoardTask, LineComment
 
 _OVERTAKEN = (
     *OVERTAKEN,
@@ -29,61 +29,32 @@ class PullLog:
     """Takes one helper's steps. Each returns whether it was taken; if not, somebody else was faster.
 
     Every step may raise ``NotRecorded`` and ``Unavailable``.
-
-    Args:
-        wanted: the rule to record, unless the project has one. An operator may remove it later.
-        may_record: whether this helper could deliver by that rule. If not, it must not stop others from merging.
     """
 
-    def __init__(self, board: Board, clock: Clock, wanted: Delivery | None, *, may_record: bool) -> None:
-        self._board, self._wanted, self._may_record = board, wanted, may_record
-        self._claims = CommentClaims(board, "swoosh", clock)
-        self.refusal: str | None = None
-        """Why the cluster has refused to record that rule, until it does."""
-
-    # --- the rule -----------------------------------------------------------------------------------------------------
-
-    async def record_rule(self, rules: TaskRules) -> bool:
-        """Record the rule that this helper was started with, if that is still to do. True: read the board again."""
-        if rules.delivery:
-            self._wanted = self.refusal = None
-        if self._wanted is None or not self._may_record:
-            return False
-        outcome = await self._board.set_delivery(self._wanted)
-        if isinstance(outcome, Refused) and not refused_by(outcome, *_OVERTAKEN):
-            self.refusal = why_not(outcome)
-            return False
-        _taken(outcome)
-        self._wanted = self.refusal = None
-        return True
-
-    def rule(self, rules: TaskRules) -> Delivery | None:
-        """How this helper must deliver; None if it merges."""
-        return rules.delivery or self._wanted
-
-    # --- requests -----------------------------------------------------------------------------------------------------
+    def __init__(self, board: Board, clock: Clock) -> None:
+        self._board, self._claims = board, CommentClaims(board, "swoosh", clock)
 
     async def delivered(self, name: str, number: int, url: str, record: Record) -> bool:
         """Record a task's request."""
         step = partial(self._board.delivered, closed=record.closed, content=record.content, altered=record.altered)
-        return _taken(await step(name, number, url, record.commit))
+        return was_accepted(await step(name, number, url, record.commit))
 
     async def merge_missed(self, name: str, number: int, reason: str) -> Recorded:
         """Report that the forge has merged a task's request, and that the base branch lacks its change."""
         outcome = await with_text(partial(self._board.merge_missed, name, number), reason)
         if is_chart_too_old(outcome):
             return Recorded.UNSUPPORTED
-        return Recorded.YES if _taken(outcome) else Recorded.OVERTAKEN
+        return Recorded.YES if was_accepted(outcome) else Recorded.OVERTAKEN
 
     async def merged(self, name: str, task: BoardTask, number: int, commit: str) -> bool:
         """Report that the forge has merged a task's request in ``commit``."""
         if not task.is_delivered:
-            return _taken(await self._board.merged_at_forge(name, number, commit))
-        return _taken(await self._board.merged(name, task.commit, commit, pull_request=number))
+            return was_accepted(await self._board.merged_at_forge(name, number, commit))
+        return was_accepted(await self._board.merged(name, task.commit, commit, pull_request=number))
 
     async def merged_otherwise(self, name: str, task: BoardTask, commit: str) -> bool:
         """Report that ``commit`` of the base branch has a delivered task's change, without a merge of its request."""
-        return _taken(await self._board.merged(name, task.commit, commit))
+        return was_accepted(await self._board.merged(name, task.commit, commit))
 
     async def take(
         self, name: str, task: BoardTask, forge: str, step: RequestChanges | Decline | Reopen | Steer
@@ -93,7 +64,9 @@ class PullLog:
         send: Callable[[str], Awaitable[Outcome]]
         match step:
             case Reopen(reason):
-                return _taken(await with_text(partial(board.reopen, name, commit=task.commit, failed=True), reason))
+                return was_accepted(
+                    await with_text(partial(board.reopen, name, commit=task.commit, failed=True), reason)
+                )
             case RequestChanges(by, said):
                 send = partial(
                     self._request_changes, name, AtForge(person(forge, by), said.events, task), said.comments
@@ -103,7 +76,7 @@ class PullLog:
                 send = partial(board.declined, name, task.pull_request.number, events=said.events)
             case Steer(action, by, said):
                 send = partial(relay_steering, board, AtForge(person(forge, by), said.events, task), name, action)
-        return _taken(await with_text(send, step.said.text))
+        return was_accepted(await with_text(send, step.said.text))
 
     async def claim_comment(self, name: str, task: BoardTask, marker: str) -> bool:
         """Try to become the one helper that posts a missing comment. If that fails, try again later."""
@@ -116,7 +89,17 @@ class PullLog:
         return await relay(self._board, at_forge, Reject.of(name, at_forge.task.commit, text, allowed))
 
 
-def _taken(outcome: Outcome) -> bool:
-    if not isinstance(outcome, Accepted) and not refused_by(outcome, *_OVERTAKEN):
+def was_accepted(outcome: Outcome) -> bool:
+    """Return whether the cluster accepted a step. If not, another helper was faster.
+
+    Raises:
+        NotRecorded: the step has failed for any other reason.
+    """
+    if not isinstance(outcome, Accepted) and not was_overtaken(outcome):
         raise NotRecorded(f"the cluster has not accepted a step: {why_not(outcome)}")
     return isinstance(outcome, Accepted)
+
+
+def was_overtaken(outcome: Outcome) -> bool:
+    """Return whether the cluster refused a step only because another helper was faster."""
+    return refused_by(outcome, *_OVERTAKEN)

@@ -10,6 +10,7 @@ from contextlib import suppress
 
 from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.merging.base_branch import contains_change
 from cluster.agents.merging.interfaces import Conflict, MergeRepository
 from cluster.agents.merging.log import Recorded
 from cluster.agents.merging.messages import Messages
@@ -81,26 +82,12 @@ class PullMerges:
         if not (waiting and record and record.content and await repository.has(record.pushed, task_branch(name))):
             return
         first = (await repository.history(record.content.base, most=len(included)))[0]
-        if not await self._has(merged, Change(first.parents[0], record.pushed), base):
+        if not await contains_change(repository, merged, Change(first.parents[0], record.pushed), base.rules):
             return
         tips = await repository.tips(*map(task_branch, waiting))
         for each in waiting:
             if tips.get(task_branch(each)) == delivered_work(each, tasks[each]).head:  # else people have added to it
                 await self._log.merged_otherwise(each, tasks[each], merged)
-
-    async def has_arrived(self, name: str, task: BoardTask, base: Target) -> bool:
-        """Whether the base branch has all of a task's delivered change. An empty change never counts."""
-        repository, work = self._repository, delivered_work(name, task)
-        if not await repository.has(work.head, task_branch(name)):
-            return False
-        change = await delivered_change(repository, work, base.tip)
-        if change.before is None or (work.base and not await repository.changed_files(change.before, change.after)):
-            return False
-        return await self._has(base.tip, change, base)
-
-    async def _has(self, commit: str, change: Change, base: Target) -> bool:
-        again = await self._repository.apply(commit, change, base.rules, runs_tools=False)
-        return not isinstance(again, Conflict) and again.tree == await self._repository.tree(commit)
 
     async def delete_branches(self, name: str, commits: Sequence[str | None]) -> None:
         """Delete those branches of a merged task that have nothing but these commits."""

@@ -21,6 +21,7 @@ from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
 from cluster.agents.merging.messages import Landing, Messages
 from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.progress import Progress
 from cluster.agents.merging.pull_authors import close_with_notice, is_from_stranger
 from cluster.agents.merging.pull_conflicts import PullConflicts
 from cluster.agents.merging.pull_log import PullLog
@@ -30,7 +31,6 @@ from cluster.agents.merging.pull_trial_checks import TrialChecks
 from cluster.agents.merging.pull_trials import PullTrials, Rewrite, Trial
 from cluster.agents.merging.pull_writing import PullWriter
 from cluster.agents.merging.recorded_checks import RecordedChecks
-from cluster.agents.merging.target import Progress
 from cluster.agents.policy.forge import delivery, description
 from cluster.agents.policy.forge.comments import marked, marker_of
 from cluster.agents.policy.forge.delivery import DependencyConflict, Failure, Obstacle

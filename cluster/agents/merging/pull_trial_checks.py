@@ -5,9 +5,9 @@ from __future__ import annotations
 from cluster.agents.merging.broken_target import BrokenTarget
 from cluster.agents.merging.log import Snapshot
 from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.progress import Progress
 from cluster.agents.merging.pull_trials import Trial
 from cluster.agents.merging.recorded_checks import RecordedChecks
-from cluster.agents.merging.target import Progress
 from cluster.agents.policy import queue
 from cluster.agents.policy.forge.delivery import Failure
 from cluster.agents.policy.merge_problems import Problem

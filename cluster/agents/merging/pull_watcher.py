@@ -14,7 +14,7 @@ from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeUnusable
 from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.merging.base_branch import BaseBranch
+from cluster.agents.merging.base_branch import BaseBranch, contains_delivered_change
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import NotRecorded
 from cluster.agents.merging.messages import Messages
@@ -120,10 +120,6 @@ class PullWatcher:
             self._notes.say("pull requests are followed again")
         self._is_cluster_away = False
         return has_recovered
-
-    async def has_arrived(self, name: str, task: BoardTask) -> bool:
-        """Whether the base branch has all of a delivered task's change now."""
-        return await self._merges.has_arrived(name, task, await self._base.sync())
 
     async def _pass(self, board: Seen, queue: MergeQueue) -> None:
         followed = _followed(board)
@@ -247,7 +243,7 @@ class PullWatcher:
                 self._reader.note_posted(pull.number, marker)
             case Close():
                 await self._close(name, task, pull)
-            case Decline() | Reopen() if task.is_delivered and await self._report_if_arrived(name, task):
+            case Decline() | Reopen() if task.is_delivered and await self._report_if_on_base_branch(name, task):
                 pass
             case _:
                 is_taken = await self._log.take(name, task, self._forge.kind, action)
@@ -264,10 +260,10 @@ class PullWatcher:
             await self._merges.delete_branches(name, [task.pull_request.pushed, task.commit])
         self._notes.say(f"{why}, so its pull request is closed: {pull.url}")
 
-    async def _report_if_arrived(self, name: str, task: BoardTask) -> bool:
+    async def _report_if_on_base_branch(self, name: str, task: BoardTask) -> bool:
         """Whether the base branch has the change of a closed request. Bots such as bors push a squash, and close."""
         base = await self._base.sync()
-        if not await self._merges.has_arrived(name, task, base):
+        if not await contains_delivered_change(self._repository, base, name, task):
             return False
         await self._report_dependencies(name, task, base, base.tip)
         await self._log.merged_otherwise(name, task, base.tip)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from enum import Enum, auto
 from typing import NamedTuple
 
 from cluster.agents.interfaces import RepositoryError
@@ -12,6 +11,7 @@ from cluster.agents.merging.comparing import lags_behind_reset
 from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.progress import Progress
 from cluster.agents.merging.recorded_checks import AGAIN_SECONDS, RecordedChecks
 from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.policy.target import (
@@ -31,17 +31,6 @@ from swoosh.state import CheckPurpose, MergeWarning, TaskRules, TaskState
 
 _TASKS_NAMED = 10
 _GO_ON = "To go on from where it is: swoosh target reset"
-
-
-class Progress(Enum):
-    """What has come of a part of a merger's pass."""
-
-    CHANGED = auto()
-    """The board or the target may have changed, so the merger must read them again."""
-    NOTHING = auto()
-    """There was nothing to do here."""
-    BLOCKED = auto()
-    """Nothing can be merged now. A note says why."""
 
 
 class DoesNotFit(Exception):
