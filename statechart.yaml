@@ -442,7 +442,7 @@ project:
       from: [WORK]
       to: WORK
       by: [agent, operator]
-      guards: [pins_hold, task_open, agent_seated]
+      guards: [pins_hold, task_open, agent_seated, agents_unpaused]
       inputs: TaskName
       entry: tasks.task
       unseen: true

@@ -19,7 +19,7 @@ from swoosh.chart import Chart
 from swoosh.council_review import CouncilReview
 from swoosh.proposal import CLUSTER
 from swoosh.regions.license import is_active
-from swoosh.settings import REVIEW_OPTIONAL
+from swoosh.settings import REVIEW_OPTIONAL, tidal_schedule
 from swoosh.state import BoardTask, ProjectRegions, Task
 
 _NAMED_MAX = 4
@@ -107,7 +107,8 @@ def status_of(chart: Chart, project_id: str, regions: ProjectRegions, registry: 
     condition = condition_of(regions)
     if condition in (Condition.CLOSED, Condition.ERASED):
         return ProjectStatus(condition)
-    return ProjectStatus(condition, tuple(_Waits(chart, project_id, regions, registry, now_ms).all()))
+    waits = _Waits(chart, project_id, regions, registry, now_ms)
+    return ProjectStatus(condition, tuple(map(waits.unless_never_open, waits.all())))
 
 
 class _Waits:
@@ -132,6 +133,9 @@ class _Waits:
             return
         if regions.license.phase == "GRACE":
             yield self._license("a new license, before the grace period ends", "LICENSE_RENEWED")
+        if regions.tasks.rules.paused:
+            resume = Remedy("To resume them", self._command("resume"))
+            yield Awaited("the end of its agents' pause", Party.OPERATOR, "AGENTS_RESUMED", (resume,))
         yield from self._degraded_environment()
         has_council = regions.council.phase != "PLAN_ROLES" or regions.meta.formation or regions.meta.planned_roles
         if has_council:
@@ -141,6 +145,20 @@ class _Waits:
             add = Remedy("To add a task", self._command("task", "add", "Say what should be done"))
             council = Remedy("To elect a council instead", "swoosh transitions COUNCIL_PROFILES_LOADED")
             yield Awaited("tasks, or a council", Party.OPERATOR, "TASKS_ADDED", (add, council))
+
+    def unless_never_open(self, awaited: Awaited) -> Awaited:
+        """Replace the wait for a step whose window the tidal schedule never opens with that for another schedule."""
+        transition = self._chart.project.transitions.get(awaited.step or "")
+        if transition is None or transition.window is None or self._registry.setting("window_source") != "tidal":
+            return awaited
+        schedule = self._registry.setting("tidal_schedule")
+        if any(phase["class"] == transition.window for phase in schedule["phases"]):
+            return awaited
+        usual = self._propose(
+            "SETTING_SET", CLUSTER, name="tidal_schedule", value=tidal_schedule(schedule["period_ms"])
+        )
+        what = f"a tidal schedule that opens the {transition.window} window"
+        return Awaited(what, Party.ADMIN, None, (Remedy("To set the usual one", usual),))
 
     # --- holds --------------------------------------------------------------------------------------------------------
 
@@ -190,7 +208,9 @@ class _Waits:
             yield self._helpers_step("the start of its first cycle", "EXECUTION_BEGUN")
         else:
             what = "a new plan" if regions.cycle > 1 else "a plan"
-            purpose = "The helper plans the unchecked items of BRIEF.md once they change. If none runs, start one"
+            purpose = (
+                "The helper plans the unchecked items of BRIEF.md, so commit a change to them. If none runs, start one"
+            )
             yield Awaited(what, Party.HELPER, "EXECUTION_PLAN_LOCKED", (Remedy(purpose, "swoosh helper"),))
 
     def _ingestion(self) -> Iterator[Awaited]:
@@ -314,7 +334,8 @@ class _Waits:
             return self._helpers_step("its reviewed work to be accepted", "EXECUTION_APPROVED")
         if rejected := sum(map(review.is_rejected, undecided)):
             return self._helpers_step(f"the reopening of {_tasks(rejected, 'rejected')}", "EXECUTION_REVIEW_REJECTED")
-        step, has_begun = "EXECUTION_APPROVAL_RECORDED", any(map(review.has_verdict, tasks))
+        step = "EXECUTION_APPROVAL_RECORDED"
+        has_begun = any(not verdict.by_operator for task in tasks for verdict in task.verdicts.values())
         remedies = [Remedy("To judge them yourself", self._command("review"))]
         if not review.is_optional:
             setting = self._propose("SETTING_SET", CLUSTER, name="council_review", value=REVIEW_OPTIONAL)
@@ -322,7 +343,7 @@ class _Waits:
         if not self._chart.lets_operators_review:
             remedies.insert(0, Remedy("First, an admin activates the new statechart", "swoosh upgrade activate"))
         members_can_decide = has_begun and any(review.has_reviewers_left(task) for task in undecided)
-        what = f"verdicts on {_tasks(len(undecided))}" + ("" if has_begun else ", which nobody has begun to review")
+        what = f"verdicts on {_tasks(len(undecided))}" + ("" if has_begun else ", which no member has begun to review")
         who = Party.MEMBERS if members_can_decide else Party.OPERATOR
         return Awaited(what, who, step, tuple(remedies), self._opens_in_ms(step))
 
@@ -341,9 +362,6 @@ class _Waits:
         if not board.unfinished_count:
             return
         listing = (Remedy("To see them", self._command("tasks")),)
-        if board.rules.paused:
-            resume = Remedy("To resume them", self._command("resume"))
-            yield Awaited("the end of its agents' pause", Party.OPERATOR, "AGENTS_RESUMED", (resume,))
         if count := board.entries.count(_needs_decision):
             decide = Remedy("To go through them", self._command("review"))
             yield Awaited(f"a decision about {_tasks(count)}", Party.OPERATOR, None, (decide,))

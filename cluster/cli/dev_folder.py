@@ -1,6 +1,6 @@
 """The files of the cluster that `swoosh dev` runs: what `swoosh init` makes, and three additions.
 
-keys/person.pem       the user's key, which has the roles of admin, operator, policy, proposer and provider
+keys/person.pem       the user's key, which has the roles of admin, operator, policy and proposer
 <node>/swoosh.toml    also opens WHOOSH's routes to callers without a token
 made-by-swoosh-dev    tells this folder from all others, which `swoosh dev` never changes
 """
@@ -25,7 +25,7 @@ NODES = 3
 MARK = "made-by-swoosh-dev"
 _DRAFT = ".swoosh-dev.draft"
 _SETTINGS = {**window_settings(WINDOWS), "council_review": "optional"}
-_ROLES = {**KEY_ROLES, "person": (*PEOPLE["person"], "provider:*")}
+_ROLES = {**KEY_ROLES, "person": PEOPLE["person"]}
 _OPEN_ROUTES = """
 # Every program on this machine may call WHOOSH's routes without a token. Never use this in production.
 [whoosh]

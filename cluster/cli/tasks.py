@@ -9,6 +9,7 @@ from typing import Any
 
 import click
 import msgspec
+from click.core import ParameterSource
 
 from cluster.agents.actions.tasks import Add, FollowUp
 from cluster.agents.home import Home
@@ -91,6 +92,8 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
         say(status.removed_text(seen.totals.removed))
     for line in listing.footer(_source(connection, project, Snapshot(seen, queue, usage, pools), now), shown):
         say(line)
+    if seen.tasks and click.get_current_context().get_parameter_source("project") is ParameterSource.COMMANDLINE:
+        say(f"Commands about these tasks need --project {project}.")
 
 
 def _source(connection: Connection, project: str, snapshot: Snapshot, now: int) -> Source:

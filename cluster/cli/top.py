@@ -145,14 +145,17 @@ def _projects(view: View, news: News, most: int) -> Group:
     about = f"{len(rows)} projects by {view.sort}"
     if view.search or view.typing:
         about += f", filter: {view.search}{'▏' if view.typing else ''}"
-    table = _table("PROJECT", "PHASES", "STEPS", "LAST STEP")
+    table = _table("PROJECT", "PHASES", "STEPS", "LAST STEP", "WAITS FOR")
     for number, row in enumerate(rows[first : first + most], start=first):
         style = (
             "reverse"
             if number == chosen
             else _STYLES.get(row.get("condition") or ("held" if row["quarantined"] else ""))
         )
-        table.add_row(plain(row["project"]), _phases(row), str(row["seq"]), _moment(row["hlc_last"]), style=style)
+        parties = ", ".join(dict.fromkeys(each["who"] for each in row.get("waiting_for", ())))
+        table.add_row(
+            plain(row["project"]), _phases(row), str(row["seq"]), _moment(row["hlc_last"]), parties, style=style
+        )
     return Group(Text(about, style="bold"), table)
 
 

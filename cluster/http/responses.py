@@ -179,6 +179,8 @@ def _refused(answer: Refused) -> dict[str, Any]:
         body["part_hash"] = answer.part_hash
     if answer.opens_in_ms is not msgspec.UNSET:
         body["opens_in_ms"] = answer.opens_in_ms
+        if answer.failing_guard in _GUARDS_V1["BackbeatOK"]:
+            body["help"] = "Wait until the window opens, as Retry-After says, and then try again."
     return body if answer.record is None else {**body, "record": answer.record}
 
 

@@ -76,17 +76,17 @@ async def test_a_verdict_counts_only_for_the_result_that_was_read(operator):
         assert (await rejection.perform(Sender(Board(client, "atlas"), "once"))).message == "Rejected: ast.", "a repeat"
         desk.work("Use LR.")
         desk.open_review()
-        with pytest.raises(ActionError, match="another result"):
-            await JudgeCouncil("atlas", (CouncilVerdict("ast", read.result_id, "approve"),)).perform(
-                Sender(Board(client, "atlas"))
-            )
-    assert verdicts(desk)["ast"] == []
+        [other] = (await council_tasks.read_council_tasks(client, "atlas", task="lexer")).tasks
+        approvals = tuple(CouncilVerdict(each.id, each.result_id, "approve") for each in (read, other))
+        with pytest.raises(ActionError, match=r"ast has another result.*Approved: lexer"):
+            await JudgeCouncil("atlas", approvals).perform(Sender(Board(client, "atlas")))
+    assert verdicts(desk) == {"ast": [], "lexer": [("approve", "")], "parser": []}
 
 
 @pytest.mark.parametrize("words", [("status",), ("projects",), ("health", "--project", "atlas")], ids=lambda w: w[0])
 async def test_a_review_that_nobody_has_begun_is_shown_with_both_remedies(operator, words):
     said = (await operator.run(*words)).stderr
-    assert "verdicts on 3 tasks, which nobody has begun to review (from: operator)" in said
+    assert "verdicts on 3 tasks, which no member has begun to review (from: operator)" in said
     assert "swoosh review --project atlas" in said and '"council_review"' in said
 
 

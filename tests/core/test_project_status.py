@@ -66,6 +66,29 @@ def test_a_review_waits_for_members_until_they_have_all_judged_without_deciding(
     assert [(each.who, each.what) for each in status(solo).waiting_for] == [(Party.OPERATOR, "verdicts on 1 task")]
 
 
+def test_an_operators_verdict_does_not_hand_the_rest_of_the_review_to_the_members():
+    solo = in_phase("REVIEW")
+    solo.propose("EXECUTION_APPROVAL_RECORDED", {"verdict": "approve", "tasks": ["t1"]}, signer="op")
+    assert status(solo).needs_person
+
+
+def test_a_schedule_that_never_opens_the_window_is_named_as_the_cause():
+    solo = in_phase("REVIEW")
+    schedule = {"origin_ms": 0, "period_ms": 1_000, "phases": [{"class": "work", "from_ms": 0, "to_ms": 1_000}]}
+    solo.propose("SETTING_SET", {"name": "tidal_schedule", "value": schedule})
+    [awaited] = status(solo).waiting_for
+    assert (awaited.who, awaited.what) == (Party.ADMIN, "a tidal schedule that opens the review window")
+    type_proposal(solo, awaited.remedies[0].command)
+    assert status(solo).waiting_for[0].step == "EXECUTION_APPROVAL_RECORDED"
+
+
+def test_a_pause_of_the_agents_stops_a_councils_claims():
+    solo = in_phase("WORK")
+    solo.propose("AGENTS_PAUSED")
+    assert solo.propose("EXECUTION_TASK_CLAIMED", {"task": "t1"}).failing_guard == "agents_unpaused"
+    assert status(solo).waiting_for[0].step == "AGENTS_RESUMED"
+
+
 def test_under_an_older_statechart_the_remedies_begin_with_its_upgrade():
     [awaited] = status(in_phase("REVIEW", released_chart(6))).waiting_for
     assert awaited.remedies[0].command == "swoosh upgrade activate"

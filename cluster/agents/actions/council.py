@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Literal
 
 import msgspec
@@ -10,7 +11,7 @@ from cluster.agents.actions.base import Action, ActionError, BadInput, Result, S
 from swoosh import limits
 from swoosh.client import Accepted, Client, Draft, Outcome, Refused
 from swoosh.council_review import APPROVE
-from swoosh.council_tasks import CouncilTask, CouncilTasks
+from swoosh.council_tasks import CouncilTasks
 from swoosh.hlc import duration_text
 from swoosh.outcome import Code
 
@@ -24,10 +25,9 @@ _OVERTAKEN = (Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE)
 class WindowClosed(ActionError):
     """Nothing was recorded, because the review window is closed. It is worth trying again after ``wait_ms``."""
 
-    def __init__(self, reason: str, opens_in_ms: int | None) -> None:
-        when = f"opens in {duration_text(opens_in_ms)}" if opens_in_ms else f"is closed: {reason}"
-        super().__init__(f"verdicts are taken only in the review window, which {when}")
-        self.wait_ms = opens_in_ms or 1_000
+    def __init__(self, opens_in_ms: int) -> None:
+        self.wait_ms = max(1, opens_in_ms)
+        super().__init__(f"verdicts are taken only in the review window, which opens in {duration_text(self.wait_ms)}")
 
 
 class CouncilVerdict(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -55,46 +55,67 @@ class JudgeCouncil(Action, frozen=True):
         for each in pending if sender.idem_key else ():  # an earlier request may have ended the review
             if recorded := await client.recorded(each, self.project):
                 outcomes[each] = recorded
+        obsolete: dict[str, str] = {}
         for _ in range(_TRIES):
-            if pending := {key: each for key, each in pending.items() if _is_unsent(outcomes.get(key))}:
-                outcomes |= zip(pending, await self._send(client, pending), strict=True)
-        accepted = sum(isinstance(outcome, Accepted) for outcome in outcomes.values())
+            drafts = []
+            for key, verdict in pending.items():
+                if key not in obsolete and _is_unsent(outcomes.get(key)):
+                    try:
+                        drafts.append(await self._draft(client, key, verdict))
+                    except _Obsolete as error:
+                        obsolete[key] = str(error)
+                        outcomes.pop(key, None)
+            if drafts:
+                outcomes |= zip((each.idem_key or "" for each in drafts), await self._send(client, drafts), strict=True)
+        summary = _summary([pending[key] for key, outcome in outcomes.items() if isinstance(outcome, Accepted)])
         for outcome in outcomes.values():
-            if isinstance(outcome, Refused) and outcome.failing_guard == "window_open":
-                raise WindowClosed(str(outcome), outcome.opens_in_ms)
-            require(outcome, f"{accepted} of {len(outcomes)} verdicts were recorded." if accepted else "")
-        return Result(next(iter(outcomes.values())), self._summary())
+            if (
+                isinstance(outcome, Refused)
+                and outcome.failing_guard == "window_open"
+                and outcome.opens_in_ms is not None
+            ):
+                raise WindowClosed(outcome.opens_in_ms)
+            require(outcome, summary)
+        if obsolete:
+            raise ActionError(f"{'; '.join(obsolete.values())}. {summary}".strip())
+        return Result(next(iter(outcomes.values())), summary)
 
-    async def _send(self, client: Client, verdicts: dict[str, CouncilVerdict]) -> list[Outcome]:
-        tasks = [await self._unchanged_task(client, verdict) for verdict in verdicts.values()]
-        windows = await client.windows(self.project)
-        opening = windows.classes["review"]
-        if not opening.open:
-            raise WindowClosed(opening.reason, opening.opens_in_ms)
-        drafts = []
-        for (key, verdict), task in zip(verdicts.items(), tasks, strict=True):
-            reason = verdict.reason.strip() if verdict.verdict == APPROVE else not_empty(verdict.reason, "reason")
-            inputs = {"verdict": verdict.verdict, "tasks": [verdict.task], "reason": reason}
-            window = opening.window_id or windows.active_window_id
-            drafts.append(Draft(STEP, inputs, self.project, window, idem_key=key, decided_on=task.part_hash))
-        return await client.batch(drafts)
+    async def _draft(self, client: Client, key: str, verdict: CouncilVerdict) -> Draft:
+        """Return the step for a verdict, without its window.
 
-    async def _unchanged_task(self, client: Client, verdict: CouncilVerdict) -> CouncilTask:
+        Raises:
+            _Obsolete: the task no longer awaits this verdict.
+        """
+        reason = verdict.reason.strip() if verdict.verdict == APPROVE else not_empty(verdict.reason, "reason")
         found = await client.get("/council/tasks", project=self.project, task=verdict.task)
         task = next(iter(msgspec.convert(found, CouncilTasks).tasks), None)
         if task is None:
-            raise ActionError(f"the council of {self.project} has no task {verdict.task}")
+            raise _Obsolete(f"the council of {self.project} has no task {verdict.task}")
         if not task.can_be_judged:
-            raise ActionError(f"task {task.id} is {task.stage}, and its plan is not in REVIEW, so it takes no verdict")
+            raise _Obsolete(f"task {task.id} takes no verdict, because its plan is not in REVIEW")
         if task.result_id != verdict.result_id:
-            raise ActionError(f"task {task.id} has another result by now; read it, and judge again")
-        return task
+            raise _Obsolete(f"task {task.id} has another result by now, so read it and judge it again")
+        inputs = {"verdict": verdict.verdict, "tasks": [verdict.task], "reason": reason}
+        return Draft(STEP, inputs, self.project, idem_key=key, decided_on=task.part_hash)
 
-    def _summary(self) -> str:
-        approved = [each.task for each in self.verdicts if each.verdict == APPROVE]
-        rejected = [each.task for each in self.verdicts if each.verdict != APPROVE]
-        groups = (("Approved", approved), ("Rejected", rejected))
-        return " ".join(f"{word}: {', '.join(names)}." for word, names in groups if names)
+    async def _send(self, client: Client, drafts: list[Draft]) -> list[Outcome]:
+        windows = await client.windows(self.project)
+        opening = windows.classes["review"]
+        if opening.opens_in_ms:
+            raise WindowClosed(opening.opens_in_ms)
+        window_id = opening.window_id or windows.active_window_id
+        return await client.batch([replace(draft, window_id=window_id) for draft in drafts])
+
+
+class _Obsolete(Exception):
+    """A verdict cannot be recorded any more. The others are recorded all the same."""
+
+
+def _summary(verdicts: list[CouncilVerdict]) -> str:
+    approved = [each.task for each in verdicts if each.verdict == APPROVE]
+    rejected = [each.task for each in verdicts if each.verdict != APPROVE]
+    groups = (("Approved", approved), ("Rejected", rejected))
+    return " ".join(f"{word}: {', '.join(names)}." for word, names in groups if names)
 
 
 def _is_unsent(outcome: Outcome | None) -> bool:

@@ -9,6 +9,7 @@ import { onBoard, selectCards } from "./feed.js";
 import { plural, withCode } from "./format.js";
 import { shortcuts } from "./keys.js";
 import { needsSection } from "./needs.js";
+import { local, read } from "./node.js";
 import { followResult, resultSection, seriousCount } from "./result.js";
 import { CLUSTER, projectHref, taskHref } from "./routes.js";
 import { agentsSection, queueSection } from "./sidebar.js";
@@ -21,6 +22,7 @@ export function mount(place, { project, query }) {
   let board = null;
   let result = null;
   let erasure = null;
+  let hasCouncilTasks = false;
   let limits = {}; // of the columns in which somebody asked for more
   const unfolded = new Set(); // the names of the lists that are shown in full
 
@@ -44,6 +46,7 @@ export function mount(place, { project, query }) {
   const heading = () => element("h1", { class: "visually-hidden" }, `The board of ${project}`);
   const draw = () => {
     if (erasure) return render(place, heading(), erasedNotice(erasure));
+    if (hasCouncilTasks && !board.progress.total) return render(place, heading(), councilNotice(project));
     const work = board.progress.total ? columnsSection(board, query, showMore) : beginning(board);
     const needs =
       (board.progress.total > 0 || board.needs_total > 0) && needsSection(board, folding("needs"), Boolean(query.q));
@@ -61,6 +64,11 @@ export function mount(place, { project, query }) {
     if (erasure && board) draw();
   };
 
+  const showCouncil = ({ total }) => {
+    hasCouncilTasks = total > 0;
+    if (hasCouncilTasks && board) draw();
+  };
+
   place.classList.add("board");
   const stopListening = onBoard((news) => {
     if (news.failure && !news.failure.isOutage) render(place, heading(), unreadable(project, news.failure));
@@ -69,6 +77,7 @@ export function mount(place, { project, query }) {
     board = news.board;
     draw();
     if (isNewlyEmpty) erasureOf(project).then(showErasure);
+    if (isNewlyEmpty) read("council/tasks", { project, limit: 0, ...local() }).then(showCouncil, () => {});
   });
   const receive = (news) => {
     result = news;
@@ -164,6 +173,11 @@ function beginning({ project, agents_total: agents, queue }) {
           ),
     ),
   );
+}
+
+function councilNotice(project) {
+  const link = button("Show the council's tasks", { kind: "primary", href: projectHref(project, "statechart") });
+  return empty("graph", "This project's tasks are in its council's plan", link);
 }
 
 function unreadable(project, failure) {

@@ -152,7 +152,8 @@ def _task(regions: ProjectRegions, name: str) -> AnyTask | None:
 
 def unknown(named: str) -> web.Response:
     """The answer if there is no such task."""
-    return responses.refuse(Code.NOT_FOUND, f"there is no task {named[:120]}; GET /api/v1/tasks lists the tasks")
+    to_do = "Choose a task from GET /api/v1/tasks. A council's unfinished tasks end when an operator drops its plan."
+    return responses.refuse(Code.NOT_FOUND, f"there is no task {named[:120]}", help=to_do)
 
 
 # --- work -------------------------------------------------------------------------------------------------------------

@@ -21,8 +21,9 @@ async def test_an_operator_judges_the_tasks_of_a_council(context, page, watch):
     desk.open_review()
     watch.expect("status of 409")
     async with serving(desk, context) as url, Client(url, key=Key(KEYS["operator"].private)) as client:
-        await page.goto(f"{url}#atlas")
-        await expect(page.locator("#waits")).to_contain_text("which nobody has begun to review (from: operator)")
+        await page.goto(f"{url}#/atlas")
+        await page.get_by_role("link", name="Show the council's tasks").click()
+        await expect(page.locator("#waits")).to_contain_text("which no member has begun to review (from: operator)")
         await expect(page.locator("#council-tasks footer")).to_contain_text("swoosh open --project atlas")
         await expect(page.locator("#council-tasks").get_by_role("button", name="Approve")).to_have_count(0)
         environment = page.get_by_role("img", name="Environment: in ready")
