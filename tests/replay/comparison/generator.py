@@ -52,6 +52,8 @@ _SUBJECTS = (
     "TASK_CHANGES_REQUESTED TASK_MERGED TASKS_REMOVED",
     "TASK_RETURNED TASK_RENEWED TASK_STEERED TASK_REQUEST_MADE TASK_REQUEST_ANSWERED TASK_MESSAGED TASK_STOPPED "
     "TASK_ANSWERED TASK_DONE BUDGETS_SET",
+    "TASK_REQUEST_MADE TASK_REQUEST_ANSWERED TASK_STEERED TASK_RENEWED TASK_ATTEMPT_RECORDED",
+    "TASK_RENEWED TASK_RETURNED TASK_DONE TASK_JUDGED TASK_CHANGES_REQUESTED CHECK_FINISHED BUDGETS_SET TARGET_RESET",
     "execution",
     "EXECUTION_TASK_CLAIMED EXECUTION_TASK_RELEASED EXECUTION_TASK_COMPLETED_LATE EXECUTION_APPROVAL_RECORDED "
     "EXECUTION_REVIEW_REJECTED EXECUTION_PLAN_LOCKED",
@@ -70,14 +72,14 @@ _SUBJECTS = (
 _SMALL_LIMITS = {
     "TASKS_MAX": 6,
     "IDENTITIES_MAX": 24,
-    "STACK_MAX": 1,
-    "HORIZONS_MAX": 1,
-    **dict.fromkeys(("INVITED_AGENTS_MAX", "DEPENDENCIES_MAX", "REMOVED_RECORDS_MAX"), 2),
+    **dict.fromkeys(("STACK_MAX", "HORIZONS_MAX", "INVITED_AGENTS_MAX"), 1),
+    **dict.fromkeys(("DEPENDENCIES_MAX", "REMOVED_RECORDS_MAX"), 2),
     **{name: 4 if name == "ATTEMPTS_KEPT" else 2 for name in dir(limits) if name.endswith("_KEPT")},
 }
 _WEIGHTS = {
     **dict.fromkeys(("TASK_CLAIMED", "TASK_DONE", "TASK_JUDGED", "TASK_ANSWERED", "TASK_REQUEST_ANSWERED"), 6.0),
     **dict.fromkeys(("TASK_RETURNED", "TASK_MERGED", "TASK_DELIVERED", "TASK_STEERED", "TASK_RENEWED"), 3.0),
+    "TASK_REQUEST_MADE": 6.0,
     **dict.fromkeys(("TASK_PUSH_ALLOWED", "TASK_PUSHED", "TASK_PUSH_FAILED", "TASK_DONE_LATE", "CHECK_FINISHED"), 3.0),
     **dict.fromkeys(("EXECUTION_APPROVAL_RECORDED", "EXECUTION_REVIEW_REJECTED", "COUNCIL_ROLE_CLAIMED"), 4.0),
     **dict.fromkeys(("AGENTS_PAUSED", "TASK_DROPPED", "EXECUTION_PLAN_CHANGED", "TASKS_CONFIGURED"), 0.3),
@@ -116,6 +118,8 @@ def _suits(transition: str, task: BoardTask, tasks: Mapping[str, BoardTask]) -> 
             return task.open_request is not None
         case "TASK_REOPENED":
             return task.state not in ("OPEN", "CLAIMED") and not task.removed
+        case "TASK_STEERED":
+            return task.open_request is not None or not any(each.open_request for each in tasks.values())
         case "TASK_ATTEMPT_RECORDED":
             return task.claims > 0
         case "TASKS_REMOVED":
@@ -177,7 +181,8 @@ class _Generator:
         self.setup = Setup(seed, first, rng.choice((1, 3, 3)), {"window_source": source}, small_limits)
         self.solo = _Recorder(self.setup)
         self.solo.project = rng.choice(("default", "atlas", "atlas"))
-        self.upgrade_chance = rng.choice((0, 0.002, 0.005))
+        self.upgrade_chance = rng.choice((0, 0.002, 0.005, 0.03))
+        self.likely_actor_chance = rng.choice((0.9, 0.9, 0.9, 0.4))
         self.detail = rng.choice((0.15, 0.3, 0.5, 0.7))
         self.seats = rng.randrange(1, 4)
         self.open_tasks_max = rng.choice((1, 2, 4, 8))
@@ -213,6 +218,8 @@ class _Generator:
         elif regions.lifecycle.phase == "TERMINATED":
             self._propose_named("PROJECT_ERASED")
             solo.project = f"p{len(solo.log)}"
+        elif regions.boot.phase == "LICENSE_CHECK" and rng.random() < 0.1:
+            self._propose_named("BOOT_LICENSE_FAILED")
         elif regions.meta.phase == "ABSENT" and rng.random() < 0.7:
             self._propose_named("PROJECT_CREATED")
         elif rng.random() < (0.6 if is_halted or is_unready else 0.25 if is_council else 0):
@@ -298,36 +305,43 @@ class _Generator:
             if row.window and rng.random() < 0.9:
                 steer.await_window(solo, row.window)
         window = steer.await_next_window(solo) if row.name == "EXECUTION_NEXT_WINDOW" and rng.random() < 0.7 else None
-        keeps_refusal = rng.random() < 0.3
+        is_careless = rng.random() < 0.06
+        keeps_refusal = is_careless or rng.random() < 0.25
         for _ in range(3):
             signer, behalf = self._signer(row, task)
             item = solo.item(
-                solo.document(row.name, self._inputs(row, task), signer=signer, behalf=behalf, window=window)
+                solo.document(
+                    row.name, self._inputs(row, task, is_careless), signer=signer, behalf=behalf, window=window
+                )
             )
             if keeps_refusal or solo.accepts(item):
                 solo.apply(item)
                 return
 
-    def _inputs(self, row: Transition, task: str) -> dict[str, Any]:
-        """Make inputs. A few are malformed, or are those that another statechart has for this transition."""
+    def _inputs(self, row: Transition, task: str, is_careless: bool) -> dict[str, Any]:
+        """Make inputs. Careless ones are often malformed, or are those of another statechart."""
         rng, kind = self.rng, INPUTS[row.inputs]
-        if rng.random() < 0.02:
+        if is_careless and rng.random() < 0.15:
             others = [each for chart in released_charts().values() for each in chart.transitions()]
             kind = INPUTS[rng.choice([each.inputs for each in others if each.name == row.name])]
-        for _ in range(1 if rng.random() < 0.05 else 8):
+        for _ in range(1 if is_careless and rng.random() < 0.5 else 8):
             maker = RandomInputs(self.solo, rng, row.name, task, self.detail)
             sent = maker.make(kind)
             with suppress(msgspec.ValidationError):
                 msgspec.convert(msgspec.to_builtins(sent), kind)
                 break
-        return msgspec.to_builtins(maker.damage(sent) if rng.random() < 0.03 else sent)
+        return msgspec.to_builtins(maker.damage(sent) if is_careless and rng.random() < 0.6 else sent)
 
     def _signer(self, row: Transition, task: str) -> tuple[str, str | None]:
         """Choose the signer, and the caller on whose behalf a node signs, if it does."""
         rng = self.rng
         if rng.random() < 0.02:
             return rng.choice([*self.solo.machine.registry.cluster.identities.entries, "a stranger"]), None
-        actor = rng.choice(self._likely_actors(row.name, task) or [None]) if rng.random() < 0.85 else None
+        actor = (
+            rng.choice(self._likely_actors(row.name, task) or [None])
+            if rng.random() < self.likely_actor_chance
+            else None
+        )
         if actor is None and {"agent", "proposer:execution"} & set(row.by) and rng.random() < 0.2:
             actor = rng.choice(CALLERS)
         if actor is None:

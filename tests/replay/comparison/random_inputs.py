@@ -28,7 +28,7 @@ CALLERS = ("whoosh:ada", "whoosh:bo", "whoosh:c d")
 SEVERITIES = ("low", "medium", "high", "critical", "quarantine", "quarantine")
 _TEXTS = ("one", "two", "three", "long " * 70)
 _NODES = tuple(f"n{number}" for number in range(1, 10))
-_MALFORMED = ("", "Not valid!", "x" * 5_000, -1, 2**40, None, [], {}, True)
+_MALFORMED = ("x" * 5_000, -1, 2**40, None, [], {}, True)
 _WORDS: dict[str, tuple[Any, ...]] = {
     "action": tuple(state.SteeringAction),
     "caches": (".cache", "build/out", "../out"),
@@ -109,6 +109,8 @@ class RandomInputs:
             return others if self.rng.random() < 0.1 else others | {name: self.damage(value[name])}
         if isinstance(value, list) and value and self.rng.random() < 0.9:
             return [*value, value[0]] if self.rng.random() < 0.3 else [self.damage(value[0]), *value[1:]]
+        if isinstance(value, str) and self.rng.random() < 0.6:
+            return self.rng.choice(("", "Not valid!", "Not valid! " * 9))
         return {**value, "unknown": 1} if isinstance(value, dict) else self.rng.choice(_MALFORMED)
 
     def one_of(self, values: Iterable[Any], otherwise: Any = "unknown") -> Any:
@@ -179,7 +181,7 @@ class RandomInputs:
         task, queue = board.entries.get(self.task) or BoardTask(""), board.queue or MergeQueue()
         match self.transition, parent, name:
             case (_, "choices", "id") | ("TASK_REQUEST_ANSWERED", _, "answer"):
-                return rng.choice(("yes", "no", "one"))
+                return rng.choice(_TEXTS[:3])
             case "TASKS_REVISED", _, "id":
                 return self.task if rng.random() < 0.6 else self._any_task()
             case _, _, "id":
@@ -210,7 +212,7 @@ class RandomInputs:
             case (_, "attempt", "number") | (_, "", "attempt"):
                 return self._mostly(task.claims, 0, 1)
             case "TASK_REQUEST_ANSWERED", _, "number":
-                return self._mostly(task.request.number if task.request else 1, 2)
+                return self._mostly(task.request.number if task.request else 1, 2, 9)
             case _, _, "number" | "pull_request":
                 return task.pull_request.number if task.pull_request and rng.random() < 0.8 else rng.randrange(1, 4)
             case _, _, "messages":
@@ -232,7 +234,7 @@ class RandomInputs:
             case _, _, "role":
                 return rng.choice(("work", "work", "review"))
             case "TASK_STEERED", _, "action" if task.open_request or task.wait:
-                return rng.choice(("answer", *state.SteeringAction))
+                return rng.choice(("answer", "answer", "answer", *state.SteeringAction))
             case "TASK_REQUEST_MADE", _, "kind":
                 return rng.choice(tuple(state.RequestKind))
             case _, _, "state":
@@ -259,7 +261,7 @@ class RandomInputs:
             case "INGESTION_FETCHED", _, "content_hash":
                 return rng.choice(HASHES)
             case "INGESTION_INDEXED", _, "content_hash":
-                return self._mostly(regions.ingestion.candidate, *HASHES) or HASHES[0]
+                return rng.choice((regions.ingestion.candidate or HASHES[0], HASHES[1]))
             case _, _, "content_hash":
                 return self._mostly(regions.ingestion.content_hash, *HASHES) or HASHES[0]
             case _, _, "environment_hash":
@@ -312,7 +314,7 @@ class RandomInputs:
             case "INVITATION_ISSUED", _, "name":
                 return self._mostly(f"guest-{rng.randrange(6)}", "alice")
             case _, _, "project" | "projects":
-                return self._mostly(self.solo.project, "other", "@cluster", "Not valid")
+                return rng.choice((*[self.solo.project] * 7, "other", "@cluster", "Not valid"))
             case _, _, "members":
                 return rng.choice(_NODES)
             case _, _, "begun_at":
