@@ -1,4 +1,4 @@
-"""BOOT: the configuration is agreed, then the license opens the hard gate (Brief §4, §6).
+"""Starts a project: its statechart is confirmed, and then a license opens the gate for all work (Brief §4, §6).
 
 license.py holds the guards of that gate; this file holds what the project stores. A project is granted once. Later
 changes of the license affect only the license region.
@@ -20,7 +20,7 @@ from swoosh.inputs import Inputs, check_hashes
 
 @inputs
 class Configuration(Inputs, frozen=True):
-    """The hash of the chart that the caller expects."""
+    """Gives the hash of the statechart that the caller expects."""
 
     chart_hash: str
 

@@ -1,4 +1,4 @@
-"""Ingestion: turns sources into one pinned, indexed content version (Brief §4, §11).
+"""Ingestion turns sources into one pinned, indexed content version (Brief §4, §11).
 
 A version is pinned by its hash. It stays readable while the next one, the ``candidate``, is built, so the index of a
 running plan never changes.
@@ -23,14 +23,14 @@ SourceList = Annotated[tuple[Address, ...], Meta(max_length=limits.SOURCES_MAX)]
 
 @inputs
 class Sources(Inputs, frozen=True):
-    """The addresses the content comes from, in any order."""
+    """Lists the addresses that the content comes from, in any order."""
 
     sources: Annotated[tuple[Address, ...], Meta(min_length=1, max_length=limits.SOURCES_MAX)]
 
 
 @inputs
 class Reindex(Inputs, frozen=True):
-    """Why a new version is wanted, and its sources if they differ from the current ones."""
+    """Says why a new version is wanted, and gives its sources if they differ from the current ones."""
 
     reason: Text
     sources: SourceList = ()
@@ -38,26 +38,12 @@ class Reindex(Inputs, frozen=True):
 
 @inputs
 class Validation(Inputs, frozen=True):
-    """The result of each check: {check: outcome}."""
+    """Gives the result of each check, as {check: outcome}."""
 
     outcomes: Annotated[dict[str, Word], Meta(min_length=1, max_length=limits.VALIDATIONS_MAX)]
 
     def __post_init__(self) -> None:
         check_names("outcomes", *self.outcomes)
-
-
-@guard
-def policy_clear(c: Context) -> Verdict:
-    """Reads the finding fact about the fetched content; refuses while one of severity quarantine is in force."""
-    candidate = c.regions.ingestion.candidate
-    fact = c.fresh("finding", candidate)
-    if fact is None:
-        return passed(f"no finding stands against {candidate}")
-    finding = said(fact, facts.Finding)
-    seen = f"{finding.rule[:80]} found {finding.severity[:40]} in {candidate} at {finding.location[:80] or 'no place'}"
-    if finding.severity == "quarantine":
-        return refused(f"{seen}; propose INGESTION_REJECTED, then fetch other content", facts=(fact.digest,))
-    return passed(f"{seen}, which policy lets through", facts=(fact.digest,))
 
 
 @guard
@@ -100,19 +86,19 @@ def previous_version_exists(c: Context) -> Verdict:
 @effect
 def resolve_sources(c: Context) -> Mapping[str, Any]:
     """Record the source set, sorted and without duplicates."""
-    return _moved(c, source_set=_unique(c.inputs.sources), last_error="")
+    return _with_changes(c, source_set=_sorted_distinct(c.inputs.sources), last_error="")
 
 
 @effect
 def record_candidate(c: Context) -> Mapping[str, Any]:
     """Record the fetched content."""
-    return _moved(c, candidate=c.inputs.content_hash, validation={})
+    return _with_changes(c, candidate=c.inputs.content_hash, validation={})
 
 
 @effect
 def record_validation(c: Context) -> Mapping[str, Any]:
     """Record the result of each check."""
-    return _moved(c, validation=c.inputs.outcomes)
+    return _with_changes(c, validation=c.inputs.outcomes)
 
 
 @effect
@@ -120,12 +106,12 @@ def pin_version(c: Context) -> Mapping[str, Any]:
     """Pin the candidate, under a new version number that is never used again."""
     held = c.regions.ingestion
     number = held.latest_version + 1
-    return _moved(
+    return _with_changes(
         c,
         content_hash=held.candidate,
         content_version=number,
         latest_version=number,
-        previous=(*held.previous, *_pinned(held))[-limits.VERSIONS_KEPT :],
+        previous=(*held.previous, *_pinned_version(held))[-limits.VERSIONS_KEPT :],
         candidate="",
     )
 
@@ -133,14 +119,14 @@ def pin_version(c: Context) -> Mapping[str, Any]:
 @effect
 def record_failure(c: Context) -> Mapping[str, Any]:
     """Drop the candidate. The pinned version stays."""
-    return _moved(c, candidate="", last_error=c.inputs.reason)
+    return _with_changes(c, candidate="", last_error=c.inputs.reason)
 
 
 @effect
 def request_reindex(c: Context) -> Mapping[str, Any]:
     """Replace the sources if the inputs name some."""
-    sources = _unique(c.inputs.sources) or c.regions.ingestion.source_set
-    return _moved(c, source_set=sources, candidate="", validation={}, last_error="")
+    sources = _sorted_distinct(c.inputs.sources) or c.regions.ingestion.source_set
+    return _with_changes(c, source_set=sources, candidate="", validation={}, last_error="")
 
 
 @effect
@@ -149,7 +135,7 @@ def roll_back_index(c: Context) -> Mapping[str, Any]:
     held = c.regions.ingestion
     target = _version_to_return_to(held)
     assert target is not None, "previous_version_exists saw it"
-    return _moved(
+    return _with_changes(
         c,
         content_hash=target.content_hash,
         content_version=target.version,
@@ -160,18 +146,19 @@ def roll_back_index(c: Context) -> Mapping[str, Any]:
 
 
 def _version_to_return_to(held: Ingestion) -> Version | None:
-    """In READY the version before the pinned one; during a build the pinned one."""
-    choices = held.previous if held.phase == "READY" else _pinned(held)
+    """Return the version before the pinned one, or the pinned one itself while a new one is being built."""
+    choices = held.previous if held.phase == "READY" else _pinned_version(held)
     return choices[-1] if choices else None
 
 
-def _pinned(held: Ingestion) -> tuple[Version, ...]:
+def _pinned_version(held: Ingestion) -> tuple[Version, ...]:
+    """Return a tuple with the pinned version, or an empty one if there is none."""
     return (Version(held.content_version, held.content_hash),) if held.content_hash else ()
 
 
-def _unique(addresses: tuple[str, ...]) -> tuple[str, ...]:
+def _sorted_distinct(addresses: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(sorted(set(addresses)))
 
 
-def _moved(c: Context, **changes: Any) -> Mapping[str, Any]:
+def _with_changes(c: Context, **changes: Any) -> Mapping[str, Any]:
     return {"ingestion": replace(c.regions.ingestion, **changes)}

@@ -1,4 +1,4 @@
-"""License: whether outbound traffic may flow (Brief §6, §11). KACHING says so in a signed fact about this cluster.
+"""The license decides whether outbound traffic may flow (Brief §6, §11). KACHING reports it in a signed fact.
 
 A license has one of three conditions. *Active*: an unexpired fact says so, and its ``valid_until`` is ahead. *Denied*:
 the newest fact says denied or suspended; this stays in force until a newer fact arrives, even after it expires.
@@ -25,18 +25,20 @@ _DENIALS = ("denied", "suspended")
 @guard
 def license_active(c: Context) -> Verdict:
     """Reads the license fact; refuses unless it is fresh, says active, and its valid_until is in the future."""
-    fact = _newest(c)
+    fact = _newest_fact(c)
     if fact is None:
         return refused("the license authority has not answered yet; the leader's GET /health says why, in providers")
-    if not _is_active(c, fact):
-        return refused(f"{_explained(c, fact)}; wait for a new answer that says active", facts=(fact.digest,))
-    return passed(_seen(c, fact), facts=(fact.digest,))
+    if not is_active(fact, c.now_ms):
+        return refused(
+            f"{_describe_for_refusal(c, fact)}; wait for a new answer that says active", facts=(fact.digest,)
+        )
+    return passed(_describe_for_record(c, fact), facts=(fact.digest,))
 
 
 @guard
 def license_newer(c: Context) -> Verdict:
     """Reads the license fact; refuses if the project already runs under this license."""
-    fact = _newest(c)
+    fact = _newest_fact(c)
     if fact is None or fact.digest == c.regions.license.fact_digest:
         return refused("this license fact is already in force; wait for a newer one")
     return passed("the license fact is newer than the one in force", facts=(fact.digest,))
@@ -45,40 +47,42 @@ def license_newer(c: Context) -> Verdict:
 @guard
 def license_denied(c: Context) -> Verdict:
     """Reads the license fact; refuses unless it says denied or suspended."""
-    fact = _newest(c)
+    fact = _newest_fact(c)
     if fact is None:
         return refused("the license authority has not answered yet; only a signed denial can end a project")
     if not _is_denial(fact):
-        return refused(f"{_explained(c, fact)}; only a signed denial can end a project", facts=(fact.digest,))
-    return passed(_seen(c, fact), facts=(fact.digest,))
+        return refused(
+            f"{_describe_for_refusal(c, fact)}; only a signed denial can end a project", facts=(fact.digest,)
+        )
+    return passed(_describe_for_record(c, fact), facts=(fact.digest,))
 
 
 @guard
 def license_unavailable(c: Context) -> Verdict:
     """Reads the license fact; refuses while it is active, and after a denial, which has no grace period."""
-    fact = _newest(c)
+    fact = _newest_fact(c)
     if fact is None:
         return passed("no license fact is held")
-    if _is_active(c, fact):
-        return refused(f"{_explained(c, fact)}; the grace period begins when it ends", facts=(fact.digest,))
+    if is_active(fact, c.now_ms):
+        return refused(f"{_describe_for_refusal(c, fact)}; the grace period begins when it ends", facts=(fact.digest,))
     if _is_denial(fact):
         return refused(
-            f"{_explained(c, fact)}; a denied license has no grace period, so propose LICENSE_EXPIRED",
+            f"{_describe_for_refusal(c, fact)}; a denied license has no grace period, so propose LICENSE_EXPIRED",
             facts=(fact.digest,),
         )
-    return passed(_seen(c, fact), facts=(fact.digest,))
+    return passed(_describe_for_record(c, fact), facts=(fact.digest,))
 
 
 @guard
 def grace_over_or_denied(c: Context) -> Verdict:
     """Reads the license fact and the time; refuses unless the grace period has ended or the license was denied."""
-    fact, grace = _newest(c), c.regions.license
+    fact, grace = _newest_fact(c), c.regions.license
     if fact is not None and _is_denial(fact):
-        return passed(_seen(c, fact), facts=(fact.digest,))
+        return passed(_describe_for_record(c, fact), facts=(fact.digest,))
     if grace.phase != "GRACE":
         return refused("the license was not denied, and its grace period has not begun; propose LICENSE_GRACE first")
-    if fact is not None and _is_active(c, fact):
-        return refused(f"{_explained(c, fact)}; propose LICENSE_RENEWED", facts=(fact.digest,))
+    if fact is not None and is_active(fact, c.now_ms):
+        return refused(f"{_describe_for_refusal(c, fact)}; propose LICENSE_RENEWED", facts=(fact.digest,))
     if c.now_ms < grace.grace_until:
         left = duration_text(grace.grace_until - c.now_ms)
         return refused(f"the grace period lasts until {time_text(grace.grace_until)}; wait another {left}")
@@ -88,7 +92,7 @@ def grace_over_or_denied(c: Context) -> Verdict:
 @effect
 def renew_license(c: Context) -> Mapping[str, Any]:
     """Record the new license fact."""
-    fact = _newest(c)
+    fact = _newest_fact(c)
     return {"license": replace(c.regions.license, fact_digest=fact.digest if fact else "", grace_until=0)}
 
 
@@ -96,7 +100,7 @@ def renew_license(c: Context) -> Mapping[str, Any]:
 def begin_grace(c: Context) -> Mapping[str, Any]:
     """Start the grace period at the end of the last license, or now if that has passed. The authority may grant
     more."""
-    fact = _newest(c)
+    fact = _newest_fact(c)
     body = said(fact, facts.License) if fact else None
     ended = max(c.now_ms, body.valid_until if body else 0)
     until = max(ended + c.registry.setting("license_grace_ms"), body.grace_until if body else 0)
@@ -109,12 +113,12 @@ def expire_license(c: Context) -> Mapping[str, Any]:
     return {"license": replace(c.regions.license, fact_digest="", grace_until=0)}
 
 
-def _newest(c: Context) -> Known | None:
+def _newest_fact(c: Context) -> Known | None:
     return c.registry.fact("license", c.registry.cluster_id)
 
 
 def is_active(fact: Known | None, now_ms: int) -> bool:
-    """Whether a license is in force at this time: an unexpired fact says so, and its ``valid_until`` is ahead."""
+    """Say whether a license is in force at this time: an unexpired fact says so, and its ``valid_until`` is ahead."""
     if fact is None:
         return False
     body = said(fact, facts.License)
@@ -122,7 +126,7 @@ def is_active(fact: Known | None, now_ms: int) -> bool:
 
 
 def open_until(fact: Known | None, grace_ms: int) -> int:
-    """The time, in milliseconds, at which outbound traffic ends: after the grace period, or at once after a denial."""
+    """Return the time in milliseconds at which outbound traffic ends: after the grace period, or at once if denied."""
     if fact is None or _is_denial(fact):
         return 0
     body = said(fact, facts.License)
@@ -130,7 +134,7 @@ def open_until(fact: Known | None, grace_ms: int) -> int:
 
 
 def lapsed(fact: Known | None, now_ms: int, grace_ms: int) -> str | None:
-    """Why outbound traffic is blocked at this time. None while the license is active or in its grace period."""
+    """Say why outbound traffic is blocked at this time. Return None during the license and its grace period."""
     until = open_until(fact, grace_ms)
     if now_ms < until:
         return None
@@ -139,35 +143,31 @@ def lapsed(fact: Known | None, now_ms: int, grace_ms: int) -> str | None:
     body = said(fact, facts.License)
     if _is_denial(fact):
         return f"license {body.license_id[:80]} is {body.status}"
-    return f"license {body.license_id[:80]} has ended, and its grace period ended at {_moment(until)}"
-
-
-def _is_active(c: Context, fact: Known) -> bool:
-    return is_active(fact, c.now_ms)
+    return f"license {body.license_id[:80]} has ended, and its grace period ended at {_bounded_time_text(until)}"
 
 
 def _is_denial(fact: Known) -> bool:
     return said(fact, facts.License).status in _DENIALS
 
 
-def _explained(c: Context, fact: Known) -> str:
-    """What the license authority said, for a refusal."""
+def _describe_for_refusal(c: Context, fact: Known) -> str:
+    """Describe what the license authority has said, for a refusal."""
     body = said(fact, facts.License)
     text = f"license {body.license_id[:80]} is {body.status[:40]}"
     if _is_denial(fact):
         text = f"the license authority said no: {text}"
     elif body.status == "active":
-        text += f" until {_moment(body.valid_until)}"
+        text += f" until {_bounded_time_text(body.valid_until)}"
     late_ms = c.now_ms - fact.expires_at
     return f"{text} (this answer is {duration_text(late_ms)} out of date)" if late_ms > 0 else text
 
 
-def _seen(c: Context, fact: Known) -> str:
-    """The license fact as text, for a guard that passes. Decision Records store this text, so it must not change."""
+def _describe_for_record(c: Context, fact: Known) -> str:
+    """Describe the license for a guard that passes. Decision Records store this text, so it must not change."""
     body = said(fact, facts.License)
     stale = f", itself stale for {c.now_ms - fact.expires_at} ms" if fact.expires_at <= c.now_ms else ""
-    return f"license {body.license_id[:80]} is {body.status[:40]} until {_moment(body.valid_until)}{stale}"
+    return f"license {body.license_id[:80]} is {body.status[:40]} until {_bounded_time_text(body.valid_until)}{stale}"
 
 
-def _moment(ms: int) -> str:
+def _bounded_time_text(ms: int) -> str:
     return time_text(max(0, min(ms, limits.HLC_MS_MAX)))

@@ -1,4 +1,4 @@
-"""Meta and lifecycle: the start and the end of a project (Brief §4).
+"""Starts and ends a project, in the regions meta and lifecycle (Brief §4).
 
 TERMINATED is final and closes every gate. Three transitions lead there. They have different signers and reasons, and
 all record the same data.
@@ -15,18 +15,18 @@ from msgspec.structs import replace
 from swoosh import limits, state
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import asset_in_flight
-from swoosh.inputs import DescribedFormation, Formation, Inputs, check_distinct, check_names
+from swoosh.inputs import DescribedFormation, Inputs, check_distinct, check_names
 from swoosh.schema import SCHEMA_HASH
 
 
 @inputs
-class ProjectBrief(Inputs, frozen=True):
-    """What the project is for, where its code lives, the roles it will need, and whether the cluster fills them."""
+class DescribedProject(Inputs, frozen=True):
+    """Says what the project is for, where its code lives, which roles it needs, and whether the cluster fills them."""
 
     brief: Annotated[str, Meta(min_length=1, max_length=limits.BRIEF_CHARS_MAX)]
     repository: Annotated[str, Meta(max_length=limits.ADDRESS_CHARS_MAX)] = ""
     planned_roles: Annotated[tuple[str, ...], Meta(max_length=limits.ROLES_MAX)] = ()
-    formation: Formation | None = None
+    formation: DescribedFormation | None = None
 
     def __post_init__(self) -> None:
         check_names("planned_roles", *self.planned_roles)
@@ -35,13 +35,6 @@ class ProjectBrief(Inputs, frozen=True):
             if not self.planned_roles:
                 raise ValueError("planned_roles: name at least one role, or leave formation out")
             self.formation.check_beside("planned_roles", self.planned_roles)
-
-
-@inputs
-class DescribedProject(ProjectBrief, frozen=True):
-    """What the project is for, where its code lives, the roles it will need, and whether the cluster fills them."""
-
-    formation: DescribedFormation | None = None
 
 
 @guard

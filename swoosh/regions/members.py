@@ -1,4 +1,4 @@
-"""The steps of a change of members (docs/decisions/0040-a-seal-ends-a-configuration.md).
+"""Changes which nodes are members of the cluster (docs/decisions/0040-a-seal-ends-a-configuration.md).
 
 These rules know only the state. Whether the next members are ready for the seal is checked by the leader, before the
 seal enters the log (cluster/node/change_readiness.py).
@@ -26,7 +26,7 @@ NodeName = Annotated[str, Meta(pattern=NAME_PATTERN)]
 
 
 class NewNode(Inputs, frozen=True):
-    """Where the other nodes reach a new node, and the key that it signs with."""
+    """Says where the other nodes reach a new node, and which key it signs with."""
 
     host: Annotated[str, Meta(pattern=r"^[A-Za-z0-9_.:%-]{1,253}\Z")]
     port: Annotated[int, Meta(ge=1, le=65_535)]
@@ -35,7 +35,7 @@ class NewNode(Inputs, frozen=True):
 
 @inputs
 class NextMembers(Inputs, frozen=True):
-    """The whole next set of members. ``adding`` describes those that are not members yet."""
+    """Lists the whole next set of members. ``adding`` describes those that are not members yet."""
 
     members: Annotated[tuple[NodeName, ...], Meta(max_length=limits.MEMBERS_MAX)]
     adding: Annotated[dict[NodeName, NewNode], Meta(max_length=limits.MEMBERS_MAX)]
@@ -47,13 +47,13 @@ class NextMembers(Inputs, frozen=True):
 
 @inputs
 class ChangeName(Inputs, frozen=True):
-    """A change of members, by the log index at which it began."""
+    """Names a change of members by the log index at which it began."""
 
     begun_at: Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]
 
 
 class ReadyNode(Inputs, frozen=True):
-    """The store that a node runs on, and the key that it signs with."""
+    """Names the store that a node runs on, and the key that it signs with."""
 
     incarnation: Annotated[str, Meta(pattern=r"^[0-9a-f]{1,64}\Z")]
     principal: Principal
@@ -61,7 +61,7 @@ class ReadyNode(Inputs, frozen=True):
 
 @inputs
 class Seal(ChangeName, frozen=True):
-    """The change, and each of the next members as `GET /members` shows it."""
+    """Names the change, and describes each of the next members as `GET /members` shows it."""
 
     ready: Annotated[dict[NodeName, ReadyNode], Meta(max_length=limits.MEMBERS_MAX)]
 
@@ -81,7 +81,7 @@ def next_members_sound(c: Context) -> Verdict:
         faults.append("these are the members already")
     if sorted(sent.adding) != new:
         faults.append(f"exactly the new nodes need an address and a key: {', '.join(new) or 'there are none'}")
-    faults += _key_faults(c, {name: each.principal for name, each in sent.adding.items()})
+    faults += _describe_unusable_keys(c, {name: each.principal for name, each in sent.adding.items()})
     return refused(*faults) if faults else passed(f"the next members may be {', '.join(sorted(sent.members))}")
 
 
@@ -103,7 +103,7 @@ def seal_sound(c: Context) -> Verdict:
     change = _members(c).change
     if not change or change.begun_at >= c.log_index:
         return refused("the change must have begun in an earlier log entry")
-    faults = list(_key_faults(c, {name: each.principal for name, each in change.adding.items()}))
+    faults = list(_describe_unusable_keys(c, {name: each.principal for name, each in change.adding.items()}))
     if set(c.inputs.ready) != set(change.members):
         faults.append(f"the seal must name exactly {', '.join(change.members)}")
     return refused(*faults) if faults else passed(f"{', '.join(change.members)} take over after this entry")
@@ -157,7 +157,10 @@ def seal_member_change(c: Context) -> Mapping[str, Any]:
         seals=(*(held.seals or ()), c.log_index),
         retired=((held.retired or {}) | dict.fromkeys(change.removing, c.log_index)) or UNSET,
     )
-    return {"members": members, "identities": replace(identities, entries=identities.entries.update(_keys(c, change)))}
+    return {
+        "members": members,
+        "identities": replace(identities, entries=identities.entries.update(_identities_changed_by_seal(c, change))),
+    }
 
 
 @effect
@@ -166,9 +169,12 @@ def finish_member_change(c: Context) -> Mapping[str, Any]:
     return {"members": replace(_members(c), change=UNSET)}
 
 
-def _keys(c: Context, change: MemberChange) -> Iterator[tuple[str, Identity]]:
-    """The identities that the seal changes. A removed node may be dead, and its key registered under any name. So every
-    key with the role node is revoked, unless a next member signs with it or has its name."""
+def _identities_changed_by_seal(c: Context, change: MemberChange) -> Iterator[tuple[str, Identity]]:
+    """Yield the identities that the seal registers or revokes.
+
+    A removed node may be dead, and its key may be registered under any name. So every key with the role node is
+    revoked, unless one of the next members signs with it or has its name.
+    """
     in_use = {principal.normalise(each.principal) for each in c.inputs.ready.values()}
     for key, held in c.registry.cluster.identities.entries.entries() if change.removing else ():
         if "node" in held.roles and not held.revoked and key not in in_use and held.name not in change.members:
@@ -177,7 +183,7 @@ def _keys(c: Context, change: MemberChange) -> Iterator[tuple[str, Identity]]:
         yield each.principal, Identity(name, NODE_ROLES)
 
 
-def _key_faults(c: Context, keys: Mapping[str, str]) -> Iterator[str]:
+def _describe_unusable_keys(c: Context, keys: Mapping[str, str]) -> Iterator[str]:
     entries = c.registry.cluster.identities.entries
     for name, key in sorted(keys.items()):
         if principal.key_of(key) is None:

@@ -1,7 +1,7 @@
-"""Policy: a breach quarantines the project until a person or a new policy releases it (Brief §4, §6).
+"""A breach of the policy quarantines the project until a person or a new policy releases it (Brief §4, §6).
 
-Quarantine never ends by itself, and what a person released does not begin it again: a scan that finds the same in the
-content holds nothing. A request is an event of its own, so one that brings the value again does.
+A quarantine never ends by itself. If a scan of the content finds again what a person has released, no new quarantine
+begins. If a request contains the value again, one does, because each request is an event of its own.
 
 A finding is stored as rule, place and hash of the value, so a secret never enters the state. A policy update computes
 its target phase: it releases the project if the new policy forbids none of the recorded findings.
@@ -25,8 +25,9 @@ from swoosh.state import PolicyFinding
 CLEAR, QUARANTINED = "CLEAR", "QUARANTINED"
 
 
-class Found(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One finding: rule, severity, place, hash of the value, and the principal whose request contained it."""
+class ReportedFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Gives a finding's rule, severity and place, the hash of the value, and the principal whose request contained
+    it."""
 
     rule: str
     severity: Word
@@ -42,15 +43,15 @@ class Found(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 @inputs
 class Breach(Inputs, frozen=True):
-    """The findings, and the policy that was used."""
+    """Lists the findings, and names the policy that was used."""
 
     rationale: Text
-    findings: Annotated[tuple[Found, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
+    findings: Annotated[tuple[ReportedFinding, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
     policy_version: Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)] = ""
 
 
-class Looked(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A finding that a person has reviewed, by rule and place."""
+class ReviewedFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Names a finding that a person has reviewed, by its rule and place."""
 
     rule: str
     location: Annotated[str, Meta(max_length=limits.ADDRESS_CHARS_MAX)] = ""
@@ -58,15 +59,15 @@ class Looked(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 @inputs
 class Release(Inputs, frozen=True):
-    """Why the project may go on, and every finding that was reviewed."""
+    """Says why the project may go on, and lists every finding that was reviewed."""
 
     reason: Text
-    findings: Annotated[tuple[Looked, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
+    findings: Annotated[tuple[ReviewedFinding, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
 
 
 @inputs
 class PolicyUpdate(Inputs, frozen=True):
-    """A new policy: its version, its address, and the rules whose findings it quarantines."""
+    """Gives a new policy's version and address, and the rules whose findings it quarantines."""
 
     policy_version: Word
     policy: Address
@@ -74,15 +75,6 @@ class PolicyUpdate(Inputs, frozen=True):
 
     def __post_init__(self) -> None:
         check_names("quarantines", *self.quarantines)
-
-
-@guard
-def finding_named(c: Context) -> Verdict:
-    """Reads the inputs; refuses a breach without a finding of severity quarantine."""
-    grave = [finding for finding in c.inputs.findings if finding.severity == "quarantine"]
-    if not grave:
-        return refused("none of the findings has the severity quarantine, and policy allows the others")
-    return passed(f"{grave[0].rule} at {grave[0].location or 'no place'}: {len(grave)} findings quarantine")
 
 
 @guard
@@ -118,7 +110,7 @@ def findings_named(c: Context) -> Verdict:
 
 @choice
 def policy_verdict(c: Context) -> str:
-    """QUARANTINED while the new policy still quarantines a finding on record, else CLEAR."""
+    """The project stays QUARANTINED if the new policy still quarantines a recorded finding."""
     return QUARANTINED if _still_forbidden(c) else CLEAR
 
 
@@ -130,62 +122,37 @@ def quarantine(c: Context) -> Mapping[str, Any]:
         for found in c.inputs.findings
     )
     version = c.inputs.policy_version or c.regions.policy.policy_version
-    return _moved(c, quarantined=True, rationale=c.inputs.rationale, findings=findings, policy_version=version)
-
-
-@effect
-def release_quarantine(c: Context) -> Mapping[str, Any]:
-    """Remove the findings and record why."""
-    return _moved(c, quarantined=False, rationale=c.inputs.reason, findings=())
-
-
-@effect
-def update_policy(c: Context) -> Mapping[str, Any]:
-    """Keep only the findings that the new policy still quarantines."""
-    remaining = _still_forbidden(c)
-    rationale = c.regions.policy.rationale if remaining else f"policy {c.inputs.policy_version}: {c.inputs.policy}"
-    return _moved(
-        c,
-        quarantined=bool(remaining),
-        rationale=rationale,
-        findings=remaining,
-        policy_version=c.inputs.policy_version,
-    )
+    return _with_changes(c, quarantined=True, rationale=c.inputs.rationale, findings=findings, policy_version=version)
 
 
 @effect
 def release_findings(c: Context) -> Mapping[str, Any]:
     """Remove the findings, record why, and remember that they were released."""
-    return _moved(
-        c, quarantined=False, rationale=c.inputs.reason, findings=(), released=_released(c, c.regions.policy.findings)
-    )
-
-
-@effect
-def apply_policy(c: Context) -> Mapping[str, Any]:
-    """Keep only the findings that the new policy still quarantines. The others count as released."""
-    remaining = _still_forbidden(c)
-    allowed = tuple(finding for finding in c.regions.policy.findings if finding not in remaining)
-    return {"policy": replace(update_policy(c)["policy"], released=_released(c, allowed))}
+    policy = c.regions.policy
+    released = (*(policy.released or ()), *policy.findings)[-limits.RELEASES_KEPT :]
+    return _with_changes(c, quarantined=False, rationale=c.inputs.reason, findings=(), released=released)
 
 
 @effect
 def apply_policy_v2(c: Context) -> Mapping[str, Any]:
     """Keep only the findings that the new policy still quarantines. The others are allowed until a later policy
-    forbids them; what a person released stays released."""
-    held = c.regions.policy
-    seen = (*(held.allowed or ()), *held.findings)
-    allowed = tuple(each for each in seen if each.rule not in c.inputs.quarantines)[-limits.RELEASES_KEPT :]
-    return {"policy": replace(update_policy(c)["policy"], allowed=allowed or UNSET)}
-
-
-def _released(c: Context, findings: tuple[PolicyFinding, ...]) -> tuple[PolicyFinding, ...]:
-    return (*(c.regions.policy.released or ()), *findings)[-limits.RELEASES_KEPT :]
+    forbids them. What a person has released stays released."""
+    policy, sent, remaining = c.regions.policy, c.inputs, _still_forbidden(c)
+    known = (*(policy.allowed or ()), *policy.findings)
+    allowed = tuple(each for each in known if each.rule not in sent.quarantines)[-limits.RELEASES_KEPT :]
+    return _with_changes(
+        c,
+        quarantined=bool(remaining),
+        rationale=policy.rationale if remaining else f"policy {sent.policy_version}: {sent.policy}",
+        findings=remaining,
+        allowed=allowed or UNSET,
+        policy_version=sent.policy_version,
+    )
 
 
 def _still_forbidden(c: Context) -> tuple[PolicyFinding, ...]:
     return tuple(finding for finding in c.regions.policy.findings if finding.rule in c.inputs.quarantines)
 
 
-def _moved(c: Context, **changes: Any) -> Mapping[str, Any]:
+def _with_changes(c: Context, **changes: Any) -> Mapping[str, Any]:
     return {"policy": replace(c.regions.policy, **changes)}

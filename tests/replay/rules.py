@@ -76,6 +76,8 @@ class Rules:
                 return "refused"
             case ast.Expr(value=ast.Constant()):
                 return None
+            case ast.Name(id=name) if name in _KINDS and name not in local_names:  # a decorator that registers a rule
+                return None
             case ast.arg(arg=name):
                 return name
             case ast.Name(id=name, ctx=ast.Load()) if name not in local_names:

@@ -94,7 +94,10 @@ def _reuse_names() -> None:
 
 
 def _skip_keys(revoked: bool) -> None:
-    wrap(members, "_keys", lambda keys: lambda *given: (each for each in keys(*given) if each[1].revoked != revoked))
+    def make(original: Any) -> Any:
+        return lambda *given: (each for each in original(*given) if each[1].revoked != revoked)
+
+    wrap(members, "_identities_changed_by_seal", make)
 
 
 MUTANTS = {

@@ -7,4 +7,11 @@ A statechart finds a rule by its name. So a retired effect may get inputs whose 
 guard may get retired ones, although neither imports the other. Importing this package registers all retired rules.
 """
 
-from swoosh.regions.retired import board_until_4, board_until_5  # noqa: F401
+from swoosh.regions.retired import (  # noqa: F401
+    board_until_4,
+    board_until_5,
+    control_until_2,
+    ingestion_until_2,
+    lifecycle_until_5,
+    policy_until_3,
+)
