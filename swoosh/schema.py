@@ -1,6 +1,6 @@
 """The shape of the state document, and its hash: what ``Meta.SchemaHash`` pins (Brief §7).
 
-The shape is made from the types in state.py by this module's own rule. A library's JSON Schema might change between
+The shape is made from the types in state/ by this module's own rule. A library's JSON Schema might change between
 releases, but this hash is part of the replicated state and must stay the same.
 """
 

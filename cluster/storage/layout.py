@@ -80,7 +80,7 @@ def number_of(key: bytes) -> int:
 
 
 def row(path: tuple[str, ...]) -> tuple[Family, bytes]:
-    """The place of a project's row; ``path`` as in swoosh/state.py."""
+    """The place of a project's row; ``path`` as in swoosh/state/rows.py."""
     return (Family.HEAD if len(path) == 1 else Family.PROJECT), named(*path)
 
 

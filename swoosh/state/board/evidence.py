@@ -1,0 +1,93 @@
+"""These values record the test runs of a submission, and the findings that follow from them."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from swoosh.state.base import Item
+
+
+class FindingKind(StrEnum):
+    """What was noticed about a submission. docs/reference/evidence.md explains each."""
+
+    CHECK_WEAKENED = "check_weakened"
+    REPORT_MISSING = "report_missing"
+    FAILURES_IGNORED = "failures_ignored"
+    OLD_TESTS_FAIL = "old_tests_fail"
+    TESTS_LOST = "tests_lost"
+    TESTS_REMOVED = "tests_removed"
+    ACCEPTANCE_FILES_CHANGED = "acceptance_files_changed"
+    IGNORED_SOURCES = "ignored_sources"
+    FILES_REWRITTEN = "files_rewritten"
+    ACCEPTANCE_UNKNOWN = "acceptance_unknown"
+    OLD_TESTS_BROKEN = "old_tests_broken"
+    REPORT_UNREADABLE = "report_unreadable"
+    CHECK_CHANGED = "check_changed"
+    CHECK_UNKNOWN = "check_unknown"
+    TESTS_CHANGED = "tests_changed"
+    CI_CHANGED = "ci_changed"
+    UNVERIFIED = "unverified"
+    ACCEPTANCE_PROVES_NOTHING = "acceptance_proves_nothing"
+    NEW_DEPENDENCIES = "new_dependencies"
+    FLAKY = "flaky"
+    UNTESTED = "untested"
+    DENIED_COMMANDS = "denied_commands"
+    UNEXPECTED_FILES = "unexpected_files"
+
+
+class Finding(Item, frozen=True):
+    """Something that whoever reads a submission should know. ``kind`` holds a value of ``FindingKind``.
+
+    ``subjects`` are the first of the tests, files or commands that it is about, and ``more`` counts the others.
+    """
+
+    kind: str
+    subjects: tuple[str, ...] = ()
+    more: int = 0
+
+
+class RunKind(StrEnum):
+    """Which command ran on which files. "Old" is the base of the attempt, and "new" its submission."""
+
+    BASE = "base"
+    SUBMISSION = "submission"
+    OLD_TESTS = "old_tests"
+    """The old tests on the new code."""
+    NEW_TESTS = "new_tests"
+    """The new tests on the old code."""
+    OLD_SETTINGS = "old_settings"
+    """The new code and tests under the old settings of the check."""
+    ACCEPTANCE_BEFORE = "acceptance_before"
+    ACCEPTANCE_AFTER = "acceptance_after"
+
+
+class RunOutcome(StrEnum):
+    """What a run has shown."""
+
+    PASSED = "passed"
+    FAILED = "failed"
+    BUILD_FAILED = "build_failed"
+    """The setup failed, or the tests could not be built or imported."""
+    FLAKY = "flaky"
+    """It failed, and passed when it was repeated."""
+    TIMED_OUT = "timed_out"
+    UNKNOWN = "unknown"
+    """It could not be started, or was killed."""
+    NOT_NEEDED = "not_needed"
+    """The result follows from the diff."""
+    TOO_SLOW = "too_slow"
+    NOT_RUN = "not_run"
+
+
+class EvidenceRun(Item, frozen=True):
+    """One result of testing a submission. ``kind`` and ``outcome`` hold values of ``RunKind`` and ``RunOutcome``.
+
+    ``tests_passed`` is None if the runner has reported no single tests. ``starts`` says how often the command ran for
+    this submission, and ``duration_ms`` how long that took. Both are 0 if the result was already known.
+    """
+
+    kind: str
+    outcome: str
+    tests_passed: int | None = None
+    starts: int = 0
+    duration_ms: int = 0

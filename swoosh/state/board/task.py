@@ -1,0 +1,245 @@
+"""A ``BoardTask`` has everything that the log knows about one task on the board."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import StrEnum
+
+import msgspec
+
+from swoosh import limits
+from swoosh.principal import WHOOSH_CALLER
+from swoosh.state.base import Item
+from swoosh.state.board.attempts import Attempt, Wait
+from swoosh.state.board.evidence import EvidenceRun, Finding
+from swoosh.state.board.following import TakenWork
+from swoosh.state.board.merge_queue import Check
+from swoosh.state.board.messages import AgentRequest, AnsweredQuestion, TaskMessage
+from swoosh.state.board.plans import ORDER_STEP, PRIORITY_NORMAL, Goal, IssueDetails, PlanOrigin
+from swoosh.state.board.pull_requests import HandledEvents, PullRequest, PullState
+from swoosh.state.board.pushes import PushCause, Unpushed
+from swoosh.state.board.reviews import PastVerdict
+from swoosh.state.board.usage import Usage, UsageTotal
+from swoosh.state.verdict import Verdict
+
+
+class TaskState(StrEnum):
+    """Where a task stands. The values are those of ``BoardTask.state``."""
+
+    OPEN = "OPEN"
+    CLAIMED = "CLAIMED"
+    DONE = "DONE"
+    """Submitted, and awaits verdicts."""
+    ACCEPTED = "ACCEPTED"
+    """Approved, and awaits its merge."""
+    MERGED = "MERGED"
+    STUCK = "STUCK"
+    """Waits for a person: it has used up its tries or its budget, was stopped, or an agent has asked a question."""
+    DROPPED = "DROPPED"
+
+
+class BoardTask(Item, frozen=True):
+    """One task on the board of a project. Tasks are numbered in the order in which they were added.
+
+    ``state`` is a value of ``TaskState``. ``outside`` marks a text that a stranger may have written. ``owner`` signs
+    for the task and calls itself ``agent``; the claim ends at ``expires_ms``. ``claims`` counts the claims,
+    ``failures`` those that failed since a person last opened the task. ``reasons`` says why it was opened again, newest
+    last. ``delay`` says why accepted work is not merged yet.
+
+    Statechart 5 adds the rest. ``attempts`` are the latest ones, newest last. ``authors`` maps each principal that may
+    have written part of the work to its first claim. ``holds`` says why only a person may approve the submission, and
+    ``remarks`` what its reviewer should look at. statements.py explains the submission's ``signature``.
+
+    ``checks`` are the latest ones that included the submission, and ``check_failure`` is the end of the output when it
+    last failed alone. Like ``commit`` and ``verdicts``, they stay until the next submission, also if the task is opened
+    again. A merged task keeps only the check that passed, and has none if another program reported the merge.
+
+    ``conflicts`` are the files in which its work conflicted last, until it is merged. ``fails_with`` are the tasks
+    together with which it has failed the check, although each passed alone.
+
+    ``used`` is the usage of all its attempts and reviews, and ``so_far`` what the running attempt has reported. Its
+    budget counts from ``budget_start``. ``past_verdicts`` are the latest ones on all its submissions, newest last.
+    ``messages`` are the latest ones from people, and ``messages_read`` is the number of the last that an agent has had.
+    ``request`` is the latest one of the running attempt.
+
+    ``priority`` and ``order`` say how soon it should begin, ``labels`` which agents may take it, and ``files`` which
+    paths it will probably touch. It may come from a plan file (``origin``), from the plan for a goal (``part_of``) or
+    from an agent (``added_by``, a principal). If it has ``goal``, its result is a plan.
+
+    Where work is delivered to a forge, it has a ``pull_request``. ``handled`` says which events of that request, and of
+    the task's issue, have been acted on.
+
+    Statechart 6 adds the details of its ``issue``. ``free_retries`` counts how often it was opened again without the
+    cost of a try. ``delay_cause`` is the reason code of ``delay``, and means nothing while there is no delay.
+    ``findings`` and ``runs`` are what its worker has learned about the submission. They stay until the next one.
+
+    ``acceptance`` is an operator's shell command that must fail before the work and pass after it. One that only a
+    planner has named is its ``proposed_acceptance``, and is not run. ``earlier_summary`` is the ``note`` of a
+    submission that was sent back, until the next one.
+
+    The submission's change is the difference between ``base`` and ``commit``, and ``change`` is its id. If the target
+    is rebuilt, ``merged`` becomes the new merge, and ``carried_from`` is the first one. ``taken`` says which commits of
+    the user have copies of its merged work. An ``unpushed`` submission has not reached the shared remote.
+
+    A task that was ``removed`` after the retention period is finished, and has only what removed_tasks.py keeps.
+    """
+
+    title: str
+    number: int = 0
+    text: str = ""
+    after: tuple[str, ...] = ()
+    source: str = ""
+    outside: bool = False
+    state: str = "OPEN"
+    since_ms: int = 0
+    owner: str = ""
+    agent: str = ""
+    expires_ms: int = 0
+    note: str = ""
+    branch: str = ""
+    commit: str = ""
+    evidence: str = ""
+    verdicts: dict[str, Verdict] = {}
+    merged: str = ""
+    delay: str = ""
+    claims: int = 0
+    failures: int = 0
+    reasons: tuple[str, ...] = ()
+    attempts: tuple[Attempt, ...] | msgspec.UnsetType = msgspec.UNSET
+    authors: dict[str, int] | msgspec.UnsetType = msgspec.UNSET
+    wait: Wait | msgspec.UnsetType = msgspec.UNSET
+    answers: tuple[AnsweredQuestion, ...] | msgspec.UnsetType = msgspec.UNSET
+    holds: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    remarks: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    signature: str | msgspec.UnsetType = msgspec.UNSET
+    checks: tuple[Check, ...] | msgspec.UnsetType = msgspec.UNSET
+    check_failure: str | msgspec.UnsetType = msgspec.UNSET
+    conflicts: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    fails_with: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    used: UsageTotal | msgspec.UnsetType = msgspec.UNSET
+    so_far: Usage | msgspec.UnsetType = msgspec.UNSET
+    budget_start: Usage | msgspec.UnsetType = msgspec.UNSET
+    past_verdicts: tuple[PastVerdict, ...] | msgspec.UnsetType = msgspec.UNSET
+    messages: tuple[TaskMessage, ...] | msgspec.UnsetType = msgspec.UNSET
+    messages_read: int | msgspec.UnsetType = msgspec.UNSET
+    request: AgentRequest | msgspec.UnsetType = msgspec.UNSET
+    priority: int | msgspec.UnsetType = msgspec.UNSET
+    order: int | msgspec.UnsetType = msgspec.UNSET
+    labels: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    files: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    origin: PlanOrigin | msgspec.UnsetType = msgspec.UNSET
+    part_of: str | msgspec.UnsetType = msgspec.UNSET
+    added_by: str | msgspec.UnsetType = msgspec.UNSET
+    goal: Goal | msgspec.UnsetType = msgspec.UNSET
+    pull_request: PullRequest | msgspec.UnsetType = msgspec.UNSET
+    handled: HandledEvents | msgspec.UnsetType = msgspec.UNSET
+    issue: IssueDetails | msgspec.UnsetType = msgspec.UNSET
+    free_retries: int | msgspec.UnsetType = msgspec.UNSET
+    delay_cause: str | msgspec.UnsetType = msgspec.UNSET
+    findings: tuple[Finding, ...] | msgspec.UnsetType = msgspec.UNSET
+    runs: tuple[EvidenceRun, ...] | msgspec.UnsetType = msgspec.UNSET
+    acceptance: str | msgspec.UnsetType = msgspec.UNSET
+    proposed_acceptance: str | msgspec.UnsetType = msgspec.UNSET
+    earlier_summary: str | msgspec.UnsetType = msgspec.UNSET
+    base: str | msgspec.UnsetType = msgspec.UNSET
+    change: str | msgspec.UnsetType = msgspec.UNSET
+    carried_from: str | msgspec.UnsetType = msgspec.UNSET
+    taken: tuple[TakenWork, ...] | msgspec.UnsetType = msgspec.UNSET
+    unpushed: Unpushed | msgspec.UnsetType = msgspec.UNSET
+    removed: bool | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def first_merge(self) -> str:
+        """The commit that first merged its submission. Unlike ``merged``, it stays when the target is rebuilt."""
+        return self.merged and (self.carried_from or self.merged)
+
+    @property
+    def effective_priority(self) -> int:
+        """Its priority, or the normal one."""
+        return PRIORITY_NORMAL if self.priority is msgspec.UNSET else self.priority
+
+    @property
+    def effective_order(self) -> int:
+        """Its place among the tasks. Without an ``order``, that follows from its number."""
+        return self.order or self.number * ORDER_STEP
+
+    @property
+    def messages_sent(self) -> int:
+        """How many messages people have sent about it."""
+        return self.messages[-1].number if self.messages else 0
+
+    @property
+    def open_request(self) -> AgentRequest | None:
+        """The request for whose answer its agent waits now."""
+        return self.request if self.request and self.request.answer is None and not self.request.withdrawn else None
+
+    @property
+    def awaited_push(self) -> Unpushed | None:
+        """Why its submission cannot be reviewed by agents or merged yet, if that is still to be pushed."""
+        return self.unpushed if self.unpushed and self.state in ("DONE", "ACCEPTED") else None
+
+    @property
+    def is_push_allowed(self) -> bool:
+        """Whether an operator has allowed the awaited push, or has approved the held work."""
+        push = self.awaited_push
+        return push is not None and (push.allowed or (self.state == "ACCEPTED" and bool(self.holds)))
+
+    @property
+    def is_withheld(self) -> bool:
+        """Whether its submission stays on its machine until an operator decides."""
+        push = self.awaited_push
+        return push is not None and push.cause == PushCause.WITHHELD and not self.is_push_allowed
+
+    @property
+    def open_pull_request(self) -> PullRequest | None:
+        """Its pull request, if that is open as far as the log knows."""
+        return self.pull_request if self.pull_request and self.pull_request.state == PullState.OPEN else None
+
+    @property
+    def is_delivered(self) -> bool:
+        """Whether its accepted submission is in an open pull request, so that it waits for people at the forge."""
+        pull = self.open_pull_request
+        return self.state == "ACCEPTED" and pull is not None and pull.commit == self.commit
+
+    def has_handled(self, event: str, at_ms: int) -> bool:
+        """Whether the event at the forge with this id and time has been acted on."""
+        return (self.handled or HandledEvents()).has(event, at_ms)
+
+    def is_written_by(self, principal: str) -> bool:
+        """Whether this principal may have written part of the work."""
+        return principal == self.owner or principal in (self.authors or ())
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether nothing more happens to it: merged, dropped, or accepted without a commit that could be merged."""
+        return self.state in ("MERGED", "DROPPED") or (self.state == "ACCEPTED" and not self.commit)
+
+    @property
+    def counts_against_limit(self) -> bool:
+        """Whether it is one of the at most ``TASKS_MAX`` tasks. A finished task is not. Nor is one that a caller of
+        WHOOSH's routes has completed, because those callers know no further step."""
+        return not (self.is_finished or self.is_completed_by_caller)
+
+    @property
+    def is_completed_by_caller(self) -> bool:
+        """Whether a caller of WHOOSH's routes has handed in its result, and it is not merged."""
+        return self.state in ("DONE", "ACCEPTED") and self.owner.startswith(WHOOSH_CALLER)
+
+    @property
+    def ended_claim(self) -> Attempt | None:
+        """The record of its latest claim, if that has ended."""
+        return next((each for each in self.attempts or () if (each.role, each.number) == ("work", self.claims)), None)
+
+    def waits_for(self, board: Mapping[str, BoardTask]) -> list[str]:
+        """The tasks that must be finished, or else in a stackable pull request, before this one can begin."""
+        unfinished = [name for name in self.after if not board[name].is_finished]
+        stacks = {name: stack for name in unfinished if (stack := board[name].stack) is not None}
+        is_too_high = len({*stacks}.union(*stacks.values())) > limits.STACK_MAX
+        return [name for name in unfinished if is_too_high or name not in stacks]
+
+    @property
+    def stack(self) -> tuple[str, ...] | None:
+        """The unmerged tasks below its pull request. None unless other tasks may begin on top of that request."""
+        if not (self.pull_request and self.pull_request.stackable and self.is_delivered):
+            return None
+        return tuple(each.task for each in self.pull_request.content.dependencies) if self.pull_request.content else ()

@@ -1,0 +1,37 @@
+"""The region ``environment`` has a project's assets in outside systems."""
+
+from __future__ import annotations
+
+import msgspec
+from msgspec import field
+
+from swoosh.merkle import MerkleMap
+from swoosh.state.base import Item, Region
+
+
+class Asset(Item, frozen=True):
+    """One provisioned asset and the progress of its effect.
+
+    ``state``: ALLOCATED, REQUESTED, CONFIRMED, REVERTING or REVERTED. ``effect`` names the request to a receiver,
+    ``index`` is its log index: a receiver refuses requests with a lower index (docs/reference/effect-hooks.md).
+    """
+
+    state: str
+    kind: str
+    units: int
+    effect: str = ""
+    receipt: str = ""
+    index: int = 0
+
+
+class Environment(Region, frozen=True):
+    """Brief §7 environment. The project's resources in outside systems, called assets. ``basis`` is the hash of the
+    content that it was found healthy for. ``withdrawn_by`` is the operator who took it out of service, if any."""
+
+    phase: str = "ALLOCATE"
+    assets: MerkleMap[Asset] = field(default_factory=MerkleMap)
+    environment_hash: str = ""
+    health: str = ""
+    basis: str = ""
+    allocation: int = 0
+    withdrawn_by: str | msgspec.UnsetType = msgspec.UNSET

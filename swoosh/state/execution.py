@@ -1,0 +1,66 @@
+"""The region ``execution`` has the current plan of a council, with its tasks and submissions."""
+
+from __future__ import annotations
+
+import msgspec
+from msgspec import field
+
+from swoosh.merkle import MerkleMap
+from swoosh.state.base import Item, Region
+from swoosh.state.verdict import Verdict
+
+
+class Task(Item, frozen=True):
+    """One task of the plan. ``state``: OPEN, CLAIMED or DONE. A claim expires by beat, by stamp (ms), or never (0).
+
+    Statechart 6 adds the text of its ``result``, and ``last_owner``, whose claim was released, until the next claim.
+    """
+
+    title: str
+    state: str = "OPEN"
+    owner: str = ""
+    expires_beat: int = 0
+    expires_ms: int = 0
+    evidence: str = ""
+    verdicts: dict[str, Verdict] = {}
+    rejections: tuple[str, ...] = ()
+    releases: int = 0
+    result: str | msgspec.UnsetType = msgspec.UNSET
+    last_owner: str | msgspec.UnsetType = msgspec.UNSET
+
+
+class Plan(Item, frozen=True):
+    """The plan lock: the plan, and the hashes it is based on. Deadlines are a beat index or a time stamp; 0 means
+    none."""
+
+    plan_hash: str
+    content_hash: str
+    member_set_hash: str
+    environment_hash: str
+    window_id: str = field(name="WindowID")
+    deadline_beat: int = 0
+    deadline_ms: int = 0
+    claim_beats: int = 0
+    claim_ms: int = 0
+
+
+class Submission(Item, frozen=True):
+    """A submission to SLURP in a window."""
+
+    plan_hash: str
+    window_id: str = field(name="WindowID")
+    artifacts: tuple[str, ...]
+    submitter: str
+
+
+class Execution(Region, frozen=True):
+    """Brief §7 execution. The council's plan, tasks and verdicts. ``active_window_id`` is the time window of the last
+    accepted transition of this region."""
+
+    phase: str = "IDLE"
+    plan: Plan | None = None
+    tasks: MerkleMap[Task] = field(default_factory=MerkleMap)
+    active_window_id: str = field(default="", name="ActiveWindowID")
+    beat_index: int = 0
+    submissions: tuple[Submission, ...] = ()
+    history: tuple[str, ...] = ()

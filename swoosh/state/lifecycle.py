@@ -1,0 +1,31 @@
+"""The regions ``meta`` and ``lifecycle`` say what a project is for, and which stage it is in."""
+
+from __future__ import annotations
+
+from msgspec import field
+
+from swoosh.state.base import Region
+from swoosh.state.council import Formation
+
+
+class Meta(Region, frozen=True):
+    """What the project is for, and its statechart. ``formation`` is set if the cluster forms the council itself."""
+
+    phase: str = "ABSENT"
+    version: str = ""
+    schema_hash: str = ""
+    chart_hash: str = ""
+    project_id: str = field(default="", name="ProjectID")
+    created_hlc: str = field(default="", name="CreatedHLC")
+    brief: str = ""
+    repository: str = ""
+    planned_roles: tuple[str, ...] = ()
+    formation: Formation | None = None
+
+
+class Lifecycle(Region, frozen=True):
+    """The stage that the project as a whole is in."""
+
+    phase: str = "BOOT"
+    reason: str = ""
+    closed_by: str = ""

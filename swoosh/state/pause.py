@@ -1,0 +1,24 @@
+"""The regions ``pause`` and ``recovery`` put a project on hold."""
+
+from __future__ import annotations
+
+from msgspec import field
+
+from swoosh.state.base import Region
+
+
+class Pause(Region, frozen=True):
+    """Whether an operator has paused the project."""
+
+    phase: str = "RUNNING"
+    reason: str = ""
+    by: str = ""
+    since_hlc: str = field(default="", name="SinceHLC")
+
+
+class Recovery(Region, frozen=True):
+    """Whether execution is on hold because too few members of the council are present."""
+
+    phase: str = "STEADY"
+    reason: str = ""
+    since_hlc: str = field(default="", name="SinceHLC")
