@@ -15,7 +15,7 @@ from chaos.live.host import Host
 from chaos.live.outside import Haproxy
 from cluster import config
 from cluster.chaos.programs import LOOPBACK
-from cluster.cli.shared import projects_of
+from cluster.cli.queries import projects_of
 from cluster.storage.snapshots import MANIFEST_NAME
 from swoosh.client import Accepted, Key
 from swoosh.proposal import CLUSTER

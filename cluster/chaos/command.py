@@ -30,8 +30,11 @@ from cluster.chaos.programs import Trouble
 from cluster.chaos.result import Ending, Result
 from cluster.chaos.throwaway import throwaway
 from cluster.cli import known_clusters
+from cluster.cli.connection import address
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FILE, read_text
+from cluster.cli.output import output_option, print_json
 from cluster.cli.questions import is_user_present
-from cluster.cli.shared import FILE, address, fail, output_option, print_json, read_text, say
 from cluster.runtime.process import stop_signal
 from swoosh.client import Client, ClientError, Key, Rejected
 from swoosh.text import legible

@@ -11,8 +11,9 @@ from cluster.agents.actions.verdicts import Verdict
 from cluster.agents.policy.goals import NewGoal, has_secret
 from cluster.agents.policy.text import scanner
 from cluster.cli.board import accepted, ask, home_here
+from cluster.cli.connection import Connection
 from cluster.cli.known_clusters import own_workspace
-from cluster.cli.shared import Connection, fail, say
+from cluster.cli.messages import fail, say
 from swoosh.client import Board, Key
 from swoosh.removed_tasks import refusal_text
 from swoosh.state import AttemptRole, BoardTask

@@ -11,7 +11,8 @@ import click
 
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
-from cluster.cli.shared import fail, run, say
+from cluster.cli.errors import run
+from cluster.cli.messages import fail, say
 from swoosh import limits
 from swoosh.state import Budget
 

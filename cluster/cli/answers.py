@@ -7,7 +7,10 @@ import msgspec
 
 from cluster.agents.policy.text import one_line
 from cluster.cli.board import accepted, ask, your_key
-from cluster.cli.shared import Connection, connected, fail, print_json, print_table, project_option, say
+from cluster.cli.connection import Connection, connected
+from cluster.cli.messages import fail, say
+from cluster.cli.output import print_json, print_table
+from cluster.cli.project_options import project_option
 from swoosh.client import Board, Client, Key
 from swoosh.state import AnsweredQuestion
 

@@ -17,7 +17,9 @@ from cluster.agents.receipts.comparing import compare
 from cluster.agents.receipts.history import default_revisions, read_history
 from cluster.agents.receipts.text import audit_lines
 from cluster.agents.receipts.trust import Trust, parse_trust
-from cluster.cli.shared import fail, output_option, run
+from cluster.cli.errors import run
+from cluster.cli.messages import fail
+from cluster.cli.output import output_option
 
 CANNOT_AUDIT = 2
 

@@ -13,8 +13,11 @@ from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.cli.completion import task_ids
+from cluster.cli.connection import Connection
 from cluster.cli.forge_options import use_known_forge
-from cluster.cli.shared import Connection, chart_in_force, fail, key_option
+from cluster.cli.messages import fail
+from cluster.cli.project_options import key_option
+from cluster.cli.queries import chart_in_force
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Client, Key, Outcome
 from swoosh.state import MergeQueue

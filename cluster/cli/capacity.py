@@ -10,7 +10,9 @@ from typing import NamedTuple
 
 import click
 
-from cluster.cli.shared import output_option, say, show, size_text
+from cluster.cli.formatting import size_text
+from cluster.cli.messages import say
+from cluster.cli.output import output_option, show
 
 MEASURED_RATE = 531
 """Transitions a second of three nodes with 128 callers (`make bench`)."""

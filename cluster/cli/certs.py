@@ -13,8 +13,10 @@ from cluster import config
 from cluster.cli.cluster_directory import refuse_while_replacing
 from cluster.cli.init import AUTHORITY_LIFE, CLOCK_SLACK
 from cluster.cli.keys import RECIPIENTS, replace
+from cluster.cli.messages import fail, need, say
+from cluster.cli.options import FOLDER
+from cluster.cli.output import output_option, show
 from cluster.cli.replace_authority import replace_authority
-from cluster.cli.shared import FOLDER, fail, need, output_option, say, show
 from cluster.config import Misconfigured
 from cluster.config.reader import read
 from cluster.runtime.clock import SystemClock

@@ -6,16 +6,11 @@ from pathlib import Path
 
 import click
 
+from cluster.cli.connection import Connection, endpoint_option, token_option
 from cluster.cli.graphviz import NoGraphviz, svg
-from cluster.cli.shared import (
-    Connection,
-    chart_in_force,
-    endpoint_option,
-    project_option,
-    say,
-    state_of,
-    token_option,
-)
+from cluster.cli.messages import say
+from cluster.cli.project_options import project_option
+from cluster.cli.queries import chart_in_force, state_of
 from cluster.config import packaged_chart
 from swoosh.chart import Chart
 from swoosh.client import Client

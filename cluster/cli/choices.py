@@ -7,7 +7,7 @@ from enum import Enum
 
 import click
 
-from cluster.cli.shared import say
+from cluster.cli.messages import say
 
 
 class Choice(Enum):

@@ -12,7 +12,10 @@ from rich.filesize import decimal
 
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import RepositoryError
-from cluster.cli.shared import FOLDER, fail, output_option, run, say, show
+from cluster.cli.errors import run
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FOLDER
+from cluster.cli.output import output_option, show
 from cluster.runtime.clock import SystemClock
 
 if TYPE_CHECKING:

@@ -6,9 +6,13 @@ from typing import Any
 
 import click
 
+from cluster.cli.connection import Connection
+from cluster.cli.errors import run
 from cluster.cli.inspect import Report, survey_cluster
+from cluster.cli.messages import fail, say
+from cluster.cli.options import yes_option
 from cluster.cli.propose import Step, signs
-from cluster.cli.shared import Connection, chart_in_force, fail, run, say, yes_option
+from cluster.cli.queries import chart_in_force
 from swoosh import log_time
 from swoosh.hlc import duration_text, time_text
 

@@ -14,20 +14,14 @@ from typing import Any, NamedTuple
 import click
 import msgspec
 
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import UNKNOWN_EXIT
 from cluster.cli.hmmm import hand_in
+from cluster.cli.messages import fail, say
+from cluster.cli.options import Command, yes_option
+from cluster.cli.project_options import key_option, project_option
 from cluster.cli.propose import Step, signs
-from cluster.cli.shared import (
-    UNKNOWN_EXIT,
-    Command,
-    Connection,
-    connected,
-    fail,
-    key_option,
-    project_option,
-    say,
-    state_of,
-    yes_option,
-)
+from cluster.cli.queries import state_of
 from cluster.providers.hmmm_votes import VOTE, certificate, is_signed, read
 from cluster.runtime.clock import SystemClock
 from swoosh import canonical

@@ -13,8 +13,11 @@ from cluster.agents.actions.council import VERDICTS_MAX, CouncilVerdict, JudgeCo
 from cluster.agents.policy.text import one_line
 from cluster.cli.acting import perform
 from cluster.cli.choices import Choice, choose
+from cluster.cli.connection import Connection
+from cluster.cli.errors import run
+from cluster.cli.messages import fail, say
+from cluster.cli.output import print_table
 from cluster.cli.project_status import read_status, status_lines
-from cluster.cli.shared import Connection, fail, print_table, run, say
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, Key, Rejected
 from swoosh.council_tasks import CouncilTask, CouncilTasks, Stage

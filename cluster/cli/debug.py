@@ -15,8 +15,11 @@ from pathlib import Path
 
 import click
 
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import run
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FILE
 from cluster.cli.policy import load
-from cluster.cli.shared import FILE, Connection, connected, fail, run, say
 from cluster.shhh.scanner import Scanner
 from cluster.shhh.tree import text_of
 from swoosh.client.transport import HttpTransport, Lost, NotSent

@@ -14,9 +14,10 @@ from cluster.agents.local.supervisor import ServiceFailed
 from cluster.cli import dev_cluster
 from cluster.cli.dev_cluster import RESTARTS, DevCluster
 from cluster.cli.dev_folder import NODES
+from cluster.cli.errors import run
 from cluster.cli.init import PEER_PORT_OFFSET, PORT_MAX
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT, is_default_taken
-from cluster.cli.shared import fail, run, say
+from cluster.cli.messages import fail, say
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import stop_signal
 from swoosh.text import legible

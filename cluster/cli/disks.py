@@ -7,7 +7,8 @@ from typing import Any
 
 import click
 
-from cluster.cli.shared import print_table, size_text
+from cluster.cli.formatting import size_text
+from cluster.cli.output import print_table
 from swoosh.hlc import duration_text
 
 PARTS = ("records", "keys", "state", "log", "snapshots", "history", "other")

@@ -6,8 +6,11 @@ from pathlib import Path
 
 import click
 
+from cluster.cli.errors import run
 from cluster.cli.forge_options import forge_options
-from cluster.cli.shared import FOLDER, fail, output_option, run, show
+from cluster.cli.messages import fail
+from cluster.cli.options import FOLDER
+from cluster.cli.output import output_option, show
 from cluster.runtime.clock import SystemClock
 
 

@@ -12,21 +12,17 @@ from typing import Any
 import click
 import msgspec
 
+from cluster.cli.completion import complete_project
+from cluster.cli.connection import Connection, connected
 from cluster.cli.erased import erasure_in, sentence_about
+from cluster.cli.errors import UNKNOWN_EXIT
+from cluster.cli.messages import fail, say
+from cluster.cli.options import yes_option
+from cluster.cli.output import print_json
+from cluster.cli.project_options import key_option
 from cluster.cli.propose import report
-from cluster.cli.shared import (
-    UNKNOWN_EXIT,
-    Connection,
-    complete_project,
-    connected,
-    fail,
-    key_option,
-    print_json,
-    say,
-    state_of,
-    submit,
-    yes_option,
-)
+from cluster.cli.queries import state_of
+from cluster.cli.submitting import submit
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Client, Key, Outcome
 from swoosh.client.answers import State

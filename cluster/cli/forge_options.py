@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cluster.cli.shared import FILE, Command
+from cluster.cli.options import FILE, Command
 from cluster.runtime.clock import SystemClock
 
 if TYPE_CHECKING:

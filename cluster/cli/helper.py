@@ -8,8 +8,12 @@ import click
 
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.cli.agent import check_timeout_option
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import run
 from cluster.cli.forge_options import forge_options
-from cluster.cli.shared import Connection, connected, fail, key_option, projects_of, run, say
+from cluster.cli.messages import fail, say
+from cluster.cli.project_options import key_option
+from cluster.cli.queries import projects_of
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import stop_signal
 from cluster.runtime.together import until_one_ends

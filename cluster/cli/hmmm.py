@@ -7,7 +7,9 @@ from typing import Any
 
 import click
 
-from cluster.cli.shared import UNKNOWN_EXIT, Connection, connected, need, say
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import UNKNOWN_EXIT
+from cluster.cli.messages import need, say
 from swoosh import canonical
 from swoosh.client import Client, ClientError, Rejected
 from swoosh.errors import Malformed

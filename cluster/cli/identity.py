@@ -14,19 +14,15 @@ import msgspec
 
 from cluster.agents.receipts.registry import Registry, read_identities, register
 from cluster.agents.receipts.trust import RECEIPT_ROLES
+from cluster.cli.connection import Connection, connected
+from cluster.cli.formatting import signer_end
+from cluster.cli.messages import fail, say
+from cluster.cli.options import yes_option
+from cluster.cli.output import print_json
+from cluster.cli.project_options import key_option
 from cluster.cli.propose import Step, report, signs
-from cluster.cli.shared import (
-    Connection,
-    connected,
-    fail,
-    key_option,
-    print_json,
-    say,
-    signer_end,
-    state_of,
-    submit,
-    yes_option,
-)
+from cluster.cli.queries import state_of
+from cluster.cli.submitting import submit
 from cluster.runtime.clock import SystemClock
 from cluster.security.key_tokens import token_for
 from swoosh import delegation

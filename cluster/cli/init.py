@@ -37,7 +37,10 @@ from click.core import ParameterSource
 
 from cluster import config
 from cluster.agents.local.node_list import SUMMARY
-from cluster.cli.shared import FILE, FOLDER, fail, in_one_line, output_option, run, say, show
+from cluster.cli.errors import in_one_line, run
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FILE, FOLDER
+from cluster.cli.output import output_option, show
 from cluster.config import Address, Config
 from cluster.http.peer_app import LOG
 from cluster.integrity import restore, store_files

@@ -14,23 +14,16 @@ from typing import Any, NamedTuple
 
 import click
 
+from cluster.cli.connection import Connection, connected
 from cluster.cli.disks import print_disks
 from cluster.cli.erased import erasure_in, sentence_about
+from cluster.cli.errors import run
+from cluster.cli.formatting import short
+from cluster.cli.messages import fail, say
+from cluster.cli.output import print_json, print_table
+from cluster.cli.project_options import project_option
 from cluster.cli.project_status import attention_lines, status_in, status_lines, summary
-from cluster.cli.shared import (
-    PROJECTS_READ,
-    Connection,
-    connected,
-    fail,
-    place,
-    print_json,
-    print_table,
-    project_option,
-    projects_of,
-    run,
-    say,
-    short,
-)
+from cluster.cli.queries import PROJECTS_READ, place, projects_of
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, ClientError, Policy, Rejected
 from swoosh.project_status import Condition

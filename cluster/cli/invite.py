@@ -14,8 +14,12 @@ from cluster.agents.local.pinned_key import endpoints_to_invite_to, keeping_pin
 from cluster.agents.local.project import address_of
 from cluster.agents.names import word_of
 from cluster.agents.policy.start import Rights
+from cluster.cli.connection import Connection, connected
 from cluster.cli.join import address_option, is_loopback, warn_of_plain_http
-from cluster.cli.shared import Connection, connected, fail, key_option, print_json, project_option, say, state_of
+from cluster.cli.messages import fail, say
+from cluster.cli.output import print_json
+from cluster.cli.project_options import key_option, project_option
+from cluster.cli.queries import state_of
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh import limits

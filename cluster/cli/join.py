@@ -14,7 +14,10 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.invitation import Invitation
 from cluster.agents.local.joining import find_or_clone, join_by_invitation
 from cluster.agents.local.pinned_key import keeping_pin
-from cluster.cli.shared import Command, address, fail, run, say
+from cluster.cli.connection import address
+from cluster.cli.errors import run
+from cluster.cli.messages import fail, say
+from cluster.cli.options import Command
 from cluster.cli.up import up
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Invalid, Policy

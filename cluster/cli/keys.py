@@ -16,7 +16,9 @@ from pathlib import Path
 import click
 
 from cluster import config
-from cluster.cli.shared import FILE, FOLDER, fail, output_option, say, show
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FILE, FOLDER
+from cluster.cli.output import output_option, show
 from cluster.config import Misconfigured
 from cluster.runtime.durable import new_file, sync_tree
 from cluster.security import owners, secret_files

@@ -7,8 +7,12 @@ from __future__ import annotations
 
 import click
 
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import run
 from cluster.cli.inspect import survey
-from cluster.cli.shared import Connection, connected, fail, key_option, print_json, run, say
+from cluster.cli.messages import fail, say
+from cluster.cli.output import print_json
+from cluster.cli.project_options import key_option
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Key
 

@@ -6,9 +6,12 @@ from pathlib import Path
 
 import click
 
+from cluster.cli.connection import Connection, endpoint_option, token_option
+from cluster.cli.errors import run
 from cluster.cli.identity import identities
 from cluster.cli.init import development_license
-from cluster.cli.shared import Connection, endpoint_option, fail, key_option, run, say, token_option
+from cluster.cli.messages import fail, say
+from cluster.cli.project_options import key_option
 from cluster.providers.license import ROLES
 from cluster.runtime.clock import SystemClock
 from swoosh import canonical

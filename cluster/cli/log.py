@@ -13,18 +13,13 @@ import msgspec
 
 from cluster.agents.policy import history
 from cluster.cli.completion import task_ids
-from cluster.cli.shared import (
-    FOLDER,
-    Connection,
-    connected,
-    fail,
-    in_one_line,
-    print_json,
-    project_option,
-    say,
-    short,
-    signer_end,
-)
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import in_one_line
+from cluster.cli.formatting import short, signer_end
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FOLDER
+from cluster.cli.output import print_json
+from cluster.cli.project_options import project_option
 from swoosh.client import Board, Client
 from swoosh.client.client import AT_ONCE
 from swoosh.proposal import CLUSTER

@@ -10,22 +10,13 @@ from typing import Any
 
 import click
 
-from cluster.cli.shared import (
-    Connection,
-    address,
-    cell,
-    connected,
-    need,
-    output_option,
-    place,
-    print_json,
-    print_table,
-    project_option,
-    projects_of,
-    run,
-    say,
-    token_option,
-)
+from cluster.cli.connection import Connection, address, connected, token_option
+from cluster.cli.errors import run
+from cluster.cli.formatting import cell
+from cluster.cli.messages import need, say
+from cluster.cli.output import output_option, print_json, print_table
+from cluster.cli.project_options import project_option
+from cluster.cli.queries import place, projects_of
 from cluster.cli.verify import open_store
 from cluster.integrity.first_difference import Compared, Difference, End, Record, Side, StoreSide, compare
 from cluster.storage.store import Store

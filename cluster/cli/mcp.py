@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING
 import click
 
 from cluster.cli.agent import label_option
+from cluster.cli.errors import run
 from cluster.cli.forge_options import use_known_forge
-from cluster.cli.shared import fail, run, say
+from cluster.cli.messages import fail, say
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import until_stopped
 from swoosh.regions.board.fields import check_ids

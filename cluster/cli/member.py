@@ -4,19 +4,14 @@ from __future__ import annotations
 
 import click
 
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import run
 from cluster.cli.inspect import survey_cluster
 from cluster.cli.member_change import change
+from cluster.cli.messages import fail, say
+from cluster.cli.options import not_offered, yes_option
 from cluster.cli.propose import Step, signs
-from cluster.cli.shared import (
-    Connection,
-    connected,
-    fail,
-    not_offered,
-    run,
-    say,
-    state_of,
-    yes_option,
-)
+from cluster.cli.queries import state_of
 from swoosh.proposal import CLUSTER
 
 

@@ -20,21 +20,13 @@ import msgspec
 
 from cluster import config
 from cluster.cli.cluster_directory import ClusterDirectory, peer_address
+from cluster.cli.connection import Connection, connected, is_given
+from cluster.cli.errors import UNKNOWN_EXIT, in_one_line
 from cluster.cli.init import PORT_MAX
-from cluster.cli.shared import (
-    FOLDER,
-    UNKNOWN_EXIT,
-    Connection,
-    chart_in_force,
-    connected,
-    fail,
-    in_one_line,
-    is_given,
-    key_option,
-    say,
-    state_of,
-    yes_option,
-)
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FOLDER, yes_option
+from cluster.cli.project_options import key_option
+from cluster.cli.queries import chart_in_force, state_of
 from cluster.config import Address, Misconfigured, format_address
 from cluster.network.ports import is_taken
 from cluster.runtime.clock import SystemClock

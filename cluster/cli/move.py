@@ -14,9 +14,10 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local import moving
 from cluster.agents.local.files import former_nodes_folder
 from cluster.agents.local.pinned_key import CERTIFICATE, KEY, PinnedKey
+from cluster.cli.errors import in_one_line, run
 from cluster.cli.init import Plan, create, places_of
 from cluster.cli.keys import RECIPIENTS, replace
-from cluster.cli.shared import fail, in_one_line, run, say
+from cluster.cli.messages import fail, say
 from cluster.config.editing import with_keys
 from cluster.integrity import restore
 from cluster.runtime.clock import SystemClock

@@ -19,7 +19,11 @@ from cluster.agents.local.browser import REDIRECT_FILE, is_remote_shell, open_pr
 from cluster.agents.page.address import HOST, PORTS, page_url, stored_port, token_of
 from cluster.cli.board import home_here, users_home
 from cluster.cli.completion import task_ids
-from cluster.cli.shared import Connection, endpoint_option, fail, key_option, run, say, state_of, token_option
+from cluster.cli.connection import Connection, endpoint_option, token_option
+from cluster.cli.errors import run
+from cluster.cli.messages import fail, say
+from cluster.cli.project_options import key_option
+from cluster.cli.queries import state_of
 from cluster.network.ports import is_taken, is_unserved
 from cluster.runtime.process import stop_signal
 from swoosh.client import Key

@@ -10,8 +10,13 @@ from typing import Any
 
 import click
 
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import run
 from cluster.cli.leader import find_leader
-from cluster.cli.shared import Connection, connected, fail, key_option, print_json, print_table, run, say, yes_option
+from cluster.cli.messages import fail, say
+from cluster.cli.options import yes_option
+from cluster.cli.output import print_json, print_table
+from cluster.cli.project_options import key_option
 from swoosh.client import Key
 
 COLUMNS = ("OUTBOX", "SINK", "BACKLOG", "OLDEST", "DELIVERED", "FAILED", "REFUSED", "BLOCKED")

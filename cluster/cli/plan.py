@@ -31,20 +31,14 @@ from cluster.agents.policy.text import short_line
 from cluster.cli.acting import act, new_goal
 from cluster.cli.board import ask, now_ms, users_home
 from cluster.cli.choices import Choice, is_interactive
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import run
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FILE, read_text
+from cluster.cli.output import print_json
 from cluster.cli.plan_review import presented
+from cluster.cli.project_options import key_option, project_option
 from cluster.cli.review import Session
-from cluster.cli.shared import (
-    FILE,
-    Connection,
-    connected,
-    fail,
-    key_option,
-    print_json,
-    project_option,
-    read_text,
-    run,
-    say,
-)
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
 from swoosh.client.tasks import Excerpt

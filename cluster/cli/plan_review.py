@@ -23,8 +23,8 @@ from cluster.agents.policy.proposals import Proposal, faults, members_of
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.views.goal import Draft
 from cluster.cli.choices import Choice, choose
+from cluster.cli.messages import say
 from cluster.cli.pager import edited, show_paged
-from cluster.cli.shared import say
 from swoosh.client.tasks import Seen
 from swoosh.state import BoardTask, ProposedTask
 from swoosh.text import legible

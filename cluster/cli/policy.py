@@ -8,19 +8,12 @@ from typing import Any
 import click
 
 from cluster import config
-from cluster.cli.shared import (
-    FILE,
-    UNKNOWN_EXIT,
-    Connection,
-    connected,
-    fail,
-    in_one_line,
-    key_option,
-    need,
-    output_option,
-    say,
-    show,
-)
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import UNKNOWN_EXIT, in_one_line
+from cluster.cli.messages import fail, need, say
+from cluster.cli.options import FILE
+from cluster.cli.output import output_option, show
+from cluster.cli.project_options import key_option
 from cluster.shhh import report, tree
 from cluster.shhh.policy import BUILT_IN, Policy
 from cluster.shhh.scanner import Finding, Scanner

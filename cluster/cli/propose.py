@@ -8,25 +8,17 @@ from typing import Any, NamedTuple
 
 import click
 
+from cluster.cli.completion import complete_transition
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import UNKNOWN_EXIT
+from cluster.cli.formatting import cell, short
+from cluster.cli.messages import say
+from cluster.cli.options import read_object
+from cluster.cli.output import print_json, print_table
+from cluster.cli.project_options import key_option, project_option
 from cluster.cli.project_status import read_status, status_lines
-from cluster.cli.shared import (
-    UNKNOWN_EXIT,
-    Connection,
-    cell,
-    chart_in_force,
-    complete_transition,
-    connected,
-    key_option,
-    print_json,
-    print_table,
-    project_option,
-    read_object,
-    say,
-    short,
-    state_of,
-    submit,
-    whole_hash,
-)
+from cluster.cli.queries import chart_in_force, state_of, whole_hash
+from cluster.cli.submitting import submit
 from swoosh.client import Accepted, Client, Key, Outcome, Refused, Rejected, Unknown
 from swoosh.client.client import OnStale
 from swoosh.outcome import CONDITIONS, Code, GuardOutcome

@@ -11,21 +11,14 @@ from typing import Any
 
 import click
 
+from cluster.cli.connection import Connection, connected
+from cluster.cli.formatting import short
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FILE, yes_option
+from cluster.cli.output import print_json, print_table
+from cluster.cli.project_options import project_option
 from cluster.cli.propose import Step, signs
-from cluster.cli.shared import (
-    FILE,
-    Connection,
-    connected,
-    fail,
-    print_json,
-    print_table,
-    project_option,
-    projects_of,
-    say,
-    short,
-    state_of,
-    yes_option,
-)
+from cluster.cli.queries import projects_of, state_of
 from swoosh.client import Client
 
 FINDING_COLUMNS = ("RULE", "LOCATION", "VALUE-HASH", "SENT-BY")

@@ -15,7 +15,10 @@ from cluster.agents.policy.queue_status import (
     target_lines,
 )
 from cluster.cli.board import OLDER_CHART, ask, now_ms, records_merges
-from cluster.cli.shared import Connection, connected, print_json, print_table, project_option, say
+from cluster.cli.connection import Connection, connected
+from cluster.cli.messages import say
+from cluster.cli.output import print_json, print_table
+from cluster.cli.project_options import project_option
 from swoosh.client import Board, Client
 from swoosh.state import TaskState
 

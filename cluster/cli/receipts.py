@@ -10,7 +10,8 @@ import click
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.receipts.store import ReceiptStore
-from cluster.cli.shared import fail, run, say
+from cluster.cli.errors import run
+from cluster.cli.messages import fail, say
 
 
 @click.group()

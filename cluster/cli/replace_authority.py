@@ -20,20 +20,12 @@ import msgspec
 
 from cluster import config
 from cluster.cli.cluster_directory import NEXT_AUTHORITY, ClusterDirectory
+from cluster.cli.connection import Connection, connected, is_given
+from cluster.cli.errors import UNKNOWN_EXIT, in_one_line, run
 from cluster.cli.init import AUTHORITY_LIFE, CERTIFICATE_LIFE, CLOCK_SLACK
 from cluster.cli.keys import RECIPIENTS, replace
-from cluster.cli.shared import (
-    FOLDER,
-    UNKNOWN_EXIT,
-    Connection,
-    connected,
-    fail,
-    in_one_line,
-    is_given,
-    run,
-    say,
-    yes_option,
-)
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FOLDER, yes_option
 from cluster.config import Misconfigured
 from cluster.config.reader import read
 from cluster.runtime.clock import SystemClock

@@ -12,7 +12,10 @@ import click
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.names import names_in_use
-from cluster.cli.shared import FOLDER, fail, output_option, print_json, run, say
+from cluster.cli.errors import run
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FOLDER
+from cluster.cli.output import output_option, print_json
 from cluster.runtime.clock import SystemClock
 from swoosh.text import legible
 

@@ -8,8 +8,11 @@ from typing import Any
 import click
 import msgspec
 
+from cluster.cli.connection import Connection, connected
+from cluster.cli.messages import fail, say
+from cluster.cli.options import yes_option
 from cluster.cli.propose import Step, signs
-from cluster.cli.shared import Connection, chart_in_force, connected, fail, say, state_of, yes_option
+from cluster.cli.queries import chart_in_force, state_of
 from swoosh import limits
 from swoosh.client import Client
 from swoosh.hlc import time_text

@@ -34,10 +34,13 @@ from cluster.agents.policy.views.source import Source
 from cluster.cli.acting import perform
 from cluster.cli.board import ask, ask_with_git, now_ms, users_home, your_key
 from cluster.cli.choices import Choice, choose, is_interactive
+from cluster.cli.connection import Connection, connected
 from cluster.cli.council_tasks import NO_TASKS, PAGE, has_council, read_council_tasks, review_council, say_status
+from cluster.cli.errors import run
+from cluster.cli.messages import fail, say
 from cluster.cli.pager import edited, show_paged, wants_colour
 from cluster.cli.plan_review import PlanReview
-from cluster.cli.shared import Connection, connected, fail, project_option, run, say
+from cluster.cli.project_options import project_option
 from cluster.cli.steering import ask_about_dependents
 from cluster.cli.task_diff import Change, read_change
 from cluster.runtime.clock import SystemClock

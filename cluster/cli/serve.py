@@ -24,7 +24,7 @@ from aiohttp import web
 
 from cluster import config
 from cluster.cli import plugins, single_node
-from cluster.cli.shared import say
+from cluster.cli.messages import say
 from cluster.config import Config, Misconfigured
 from cluster.http.app import public_app
 from cluster.http.connections import handlers

@@ -6,7 +6,8 @@ import asyncio
 
 import click
 
-from cluster.cli.shared import endpoint_option, fail, say
+from cluster.cli.connection import endpoint_option
+from cluster.cli.messages import fail, say
 
 
 @click.command(epilog="Example: swoosh shim --endpoint http://127.0.0.1:8101")

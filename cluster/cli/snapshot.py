@@ -16,23 +16,14 @@ import aiohttp
 import click
 import msgspec
 
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import in_one_line, run
+from cluster.cli.formatting import short
 from cluster.cli.inspect import survey
-from cluster.cli.shared import (
-    FILE,
-    Connection,
-    connected,
-    fail,
-    in_one_line,
-    key_option,
-    not_offered,
-    output_option,
-    print_json,
-    print_table,
-    progress,
-    run,
-    say,
-    short,
-)
+from cluster.cli.messages import fail, progress, say
+from cluster.cli.options import FILE, not_offered
+from cluster.cli.output import output_option, print_json, print_table
+from cluster.cli.project_options import key_option
 from cluster.runtime.clock import SystemClock
 from cluster.storage import backup
 from cluster.storage.backup import Contents

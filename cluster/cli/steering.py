@@ -26,7 +26,10 @@ from cluster.agents.policy.text import listed, one_line
 from cluster.cli.acting import act, find_task
 from cluster.cli.board import ask, task_argument, your_key
 from cluster.cli.choices import Choice, choose, is_interactive
-from cluster.cli.shared import Command, Connection, connected, fail, project_option, say
+from cluster.cli.connection import Connection, connected
+from cluster.cli.messages import fail, say
+from cluster.cli.options import Command
+from cluster.cli.project_options import project_option
 from swoosh import limits
 from swoosh.client import Board, Key
 from swoosh.client.tasks import Seen

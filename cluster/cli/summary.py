@@ -19,7 +19,7 @@ from cluster.agents.policy.status import today_text
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.views.needs import Needs
 from cluster.agents.runner.status import Activity, AgentStatus
-from cluster.cli.shared import plain
+from cluster.cli.messages import plain
 from cluster.runtime.clock import SystemClock
 from swoosh.hlc import duration_text
 from swoosh.text import legible

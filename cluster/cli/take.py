@@ -23,7 +23,11 @@ from cluster.agents.workspace.sandbox import choose
 from cluster.cli.agent import check_timeout_option
 from cluster.cli.board import ask, users_home, your_key
 from cluster.cli.completion import task_ids
-from cluster.cli.shared import Connection, connected, fail, print_json, project_option, run, say
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import run
+from cluster.cli.messages import fail, say
+from cluster.cli.output import print_json
+from cluster.cli.project_options import project_option
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
 from swoosh.client.tasks import Seen

@@ -11,7 +11,11 @@ import click
 from cluster.agents.policy.merge_problems import Problem, full_text
 from cluster.agents.policy.text import SHORT, listed
 from cluster.cli.board import OLDER_CHART, ask_with_git, records_merges, users_home
-from cluster.cli.shared import Connection, connected, fail, key_option, print_json, project_option, say, yes_option
+from cluster.cli.connection import Connection, connected
+from cluster.cli.messages import fail, say
+from cluster.cli.options import yes_option
+from cluster.cli.output import print_json
+from cluster.cli.project_options import key_option, project_option
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
 from swoosh.state import MergeWarning, RebuildChoice

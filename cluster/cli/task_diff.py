@@ -11,8 +11,12 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import SHORT
 from cluster.cli.board import ask, home_here, task_argument
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import run
 from cluster.cli.forge_options import use_known_forge
-from cluster.cli.shared import Connection, connected, fail, print_json, project_option, run, say
+from cluster.cli.messages import fail, say
+from cluster.cli.output import print_json
+from cluster.cli.project_options import project_option
 from swoosh.client import Board
 
 if TYPE_CHECKING:

@@ -9,7 +9,9 @@ import msgspec
 
 from cluster.agents.home import Home
 from cluster.cli.board import ask, task_argument, users_home
-from cluster.cli.shared import Connection, connected, fail, project_option, say
+from cluster.cli.connection import Connection, connected
+from cluster.cli.messages import fail, say
+from cluster.cli.project_options import project_option
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client
 from swoosh.removed_tasks import removal_text

@@ -23,18 +23,12 @@ from cluster.cli import answers, council_tasks, steering, task_diff, task_logs, 
 from cluster.cli.acting import act
 from cluster.cli.board import ask, ask_with_git, home_here, now_ms, task_argument, users_home, your_key
 from cluster.cli.completion import task_ids
+from cluster.cli.connection import Connection, connected
 from cluster.cli.erased import notice_of
-from cluster.cli.shared import (
-    PLAN,
-    Connection,
-    connected,
-    fail,
-    plain,
-    print_json,
-    print_table,
-    project_option,
-    say,
-)
+from cluster.cli.messages import fail, plain, say
+from cluster.cli.options import PLAN
+from cluster.cli.output import print_json, print_table
+from cluster.cli.project_options import project_option
 from swoosh.client import Board, Client, Key
 from swoosh.client.task_index import open_in_order
 from swoosh.client.tasks import Excerpt, Snapshot

@@ -24,8 +24,12 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import run
+from cluster.cli.formatting import short
+from cluster.cli.messages import plain
 from cluster.cli.project_status import status_in, status_lines
-from cluster.cli.shared import Connection, connected, plain, projects_of, run, short
+from cluster.cli.queries import projects_of
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, ClientError
 from swoosh.proposal import CLUSTER

@@ -9,7 +9,9 @@ from typing import Any
 import click
 import msgspec
 
-from cluster.cli.shared import complete_transition, fail, output_option, show
+from cluster.cli.completion import complete_transition
+from cluster.cli.messages import fail
+from cluster.cli.output import output_option, show
 from cluster.config import packaged_chart
 from swoosh import canonical
 from swoosh.catalog import INPUTS

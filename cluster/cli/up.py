@@ -16,10 +16,14 @@ from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, NOTIFY_VARIABLE, WORKERS, RuleOptions, is_inside_repository
 from cluster.cli.agent import check_timeout_option, evidence_option, label_option
 from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
+from cluster.cli.connection import address
+from cluster.cli.errors import run
 from cluster.cli.forge_options import forge_options
+from cluster.cli.messages import fail, plain
+from cluster.cli.options import FILE, FOLDER, PLAN
+from cluster.cli.project_options import KEY_FILE, key_option
 from cluster.cli.questions import confirm, is_user_present
 from cluster.cli.report import print_report
-from cluster.cli.shared import FILE, FOLDER, KEY_FILE, PLAN, address, fail, key_option, plain, run
 from cluster.cli.usage import BudgetType
 from cluster.runtime.clock import SystemClock
 from swoosh import limits

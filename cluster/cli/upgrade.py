@@ -9,9 +9,12 @@ from collections.abc import Iterator
 
 import click
 
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import run
+from cluster.cli.formatting import short
 from cluster.cli.inspect import Report, Survey, Verdict, survey_cluster
+from cluster.cli.messages import fail, say
 from cluster.cli.propose import Step, signs
-from cluster.cli.shared import Connection, connected, fail, run, say, short
 from cluster.config import packaged_chart
 from cluster.http.health import VERSION
 from cluster.runtime.clock import SystemClock

@@ -15,7 +15,10 @@ from cluster.agents.policy.views.source import Source
 from cluster.agents.policy.views.usage import UsageView, task_budget, today, usage_view
 from cluster.cli.acting import act
 from cluster.cli.board import ask, now_ms
-from cluster.cli.shared import Connection, connected, key_option, print_json, print_table, project_option, say
+from cluster.cli.connection import Connection, connected
+from cluster.cli.messages import say
+from cluster.cli.output import print_json, print_table
+from cluster.cli.project_options import key_option, project_option
 from swoosh.client import Board, Key
 from swoosh.state import Budget
 

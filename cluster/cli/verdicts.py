@@ -14,8 +14,10 @@ from cluster.agents.policy.goals import awaited_proposal
 from cluster.agents.policy.text import one_line
 from cluster.cli.acting import act, find_task
 from cluster.cli.board import ask, ask_with_git, home_here, task_argument, your_key
+from cluster.cli.connection import Connection, connected
 from cluster.cli.council_tasks import read_council_tasks, send_verdicts
-from cluster.cli.shared import Connection, connected, fail, project_option, say
+from cluster.cli.messages import fail, say
+from cluster.cli.project_options import project_option
 from swoosh.client import Board, Client, Key
 from swoosh.council_tasks import CouncilTask
 from swoosh.hashing import names_result

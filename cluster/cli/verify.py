@@ -12,7 +12,10 @@ from tempfile import TemporaryDirectory
 import click
 from msgspec.structs import replace
 
-from cluster.cli.shared import FOLDER, fail, in_one_line, output_option, print_json, print_table, say
+from cluster.cli.errors import in_one_line
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FOLDER
+from cluster.cli.output import output_option, print_json, print_table
 from cluster.config import packaged_chart
 from cluster.integrity.archive_check import ArchiveCheck
 from cluster.integrity.stored import first_logged, subject

@@ -10,17 +10,10 @@ from pathlib import Path
 import click
 import msgspec
 
-from cluster.cli.shared import (
-    FILE,
-    Connection,
-    connected,
-    fail,
-    key_option,
-    project_option,
-    read_object,
-    read_text,
-    say,
-)
+from cluster.cli.connection import Connection, connected
+from cluster.cli.messages import fail, say
+from cluster.cli.options import FILE, read_object, read_text
+from cluster.cli.project_options import key_option, project_option
 from cluster.worker.common import Decider, Done, GaveUp, work
 from swoosh.client import Client, Key
 from swoosh.regions.environment import Allocation

@@ -17,7 +17,7 @@ from cluster.agents.git.remote import AccessRefused
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.files import forge_file
 from cluster.agents.local.forge_use import ForgeOptions, ForgeUse, use_in_command
-from cluster.cli.shared import projects_of
+from cluster.cli.queries import projects_of
 from cluster.runtime import system
 from cluster.runtime.clock import SystemClock
 from cluster.worker.helper import ForgeAccess, Helper, Settings, _SharedStreamBoard

@@ -12,7 +12,8 @@ from click.testing import CliRunner
 from cluster.agents.home import Membership, home_of
 from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode, SetupFailed
 from cluster.agents.workspace import resources
-from cluster.cli.shared import endpoint_option, key_option
+from cluster.cli.connection import endpoint_option
+from cluster.cli.project_options import key_option
 from swoosh.client import Key
 from swoosh.state import TaskRules
 from tests.helpers.workspaces import ADA, COMMIT, RULES, attempt_to, inside, user

@@ -14,7 +14,8 @@ from click.testing import CliRunner
 from cluster.agents.git.command import git
 from cluster.agents.home import Membership, home_of
 from cluster.cli import main
-from cluster.cli.shared import print_table, submit
+from cluster.cli.output import print_table
+from cluster.cli.submitting import submit
 from cluster.security.secret_files import Secret
 from swoosh.client import Client, Event, Key, Unknown
 from swoosh.client.transport import Reply

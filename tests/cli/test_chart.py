@@ -6,7 +6,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from cluster.cli.shared import UNKNOWN_EXIT
+from cluster.cli.errors import UNKNOWN_EXIT
 from cluster.config import packaged_chart
 from swoosh.drawing import picture, to_dot, to_mermaid, to_svg
 from tests.helpers.terminal import swoosh

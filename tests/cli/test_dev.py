@@ -15,7 +15,9 @@ from cluster.agents.local import dev_record, node_ports
 from cluster.agents.local.throwaway import remove_abandoned, throwaway_folder
 from cluster.agents.names import hold
 from cluster.cli import dev_folder, known_clusters
-from cluster.cli.shared import DEFAULT_ENDPOINT, KEY_FILE, connected, key_option
+from cluster.cli.connection import connected
+from cluster.cli.known_clusters import DEFAULT_ENDPOINT
+from cluster.cli.project_options import KEY_FILE, key_option
 from cluster.runtime.clock import SystemClock
 from cluster.standins import agent
 from swoosh.client import Key

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from cluster.cli.shared import projects_of
+from cluster.cli.queries import projects_of
 from cluster.worker.helper import AGAIN_SECONDS, REMIND_SECONDS, Helper, Service, Settings, _SharedStreamBoard
 from swoosh.client.transport import Reply
 from tests.helpers.script import Asked, LeapClock, Script, client, refused, reply

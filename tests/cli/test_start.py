@@ -49,6 +49,12 @@ async def test_listing_tasks_loads_nothing_heavy(url, tmp_path):
     assert not modules & HEAVY, "import it inside the function that needs it; `python -X importtime` shows who loads it"
 
 
+async def test_json_output_does_not_load_rich(url, tmp_path):
+    printed, modules = await asyncio.to_thread(started, tmp_path, "projects", "--endpoint", url, "-o", "json")
+    assert "default" in printed
+    assert not modules & {*HEAVY, "rich"}
+
+
 def test_importing_swoosh_still_loads_its_modules_and_registers_the_guards():
     program = "import swoosh; assert swoosh.machine.Machine and 'authorised' in swoosh.catalog.GUARDS"
     subprocess.run([sys.executable, "-c", program], check=True)
@@ -57,7 +63,7 @@ def test_importing_swoosh_still_loads_its_modules_and_registers_the_guards():
 def test_the_list_of_commands_loads_none_of_them(tmp_path):
     printed, modules = started(tmp_path, "--help-all")
     assert "doctor" in printed
-    assert "cluster.cli.shared" not in modules, "give the command's function a docstring, and name it as the command"
+    assert "cluster.cli.messages" not in modules, "give the command's function a docstring, and name it as the command"
 
 
 def test_that_list_has_the_summaries_of_the_real_commands():
@@ -89,7 +95,9 @@ async def test_task_ids_are_completed_with_a_harmless_title(url):
 def test_without_a_node_completion_is_silent_and_asks_nobody(monkeypatch):
     with socket.create_server(("127.0.0.1", 0)) as listener:
         url = f"http://127.0.0.1:{listener.getsockname()[1]}"
-    monkeypatch.setattr("cluster.cli.shared.is_unserved", lambda each: each == url)  # another test may take the port
-    monkeypatch.setattr("cluster.cli.shared.Client", None)
+    monkeypatch.setattr(
+        "cluster.cli.connection.is_unserved", lambda each: each == url
+    )  # another test may take the port
+    monkeypatch.setattr("cluster.cli.connection.Client", None)
     done = swoosh(prog_name="swoosh", env=completing("swoosh", "task", "show", "--endpoint", url, "p"))
     assert (done.exit_code, done.output.strip()) == (0, "")

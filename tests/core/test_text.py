@@ -7,7 +7,7 @@ from typing import Any
 import click
 import pytest
 
-from cluster.cli.shared import read_object
+from cluster.cli.options import read_object
 from swoosh import text
 
 BRIEF = "Überblick\r\nzwei\n"

@@ -16,7 +16,7 @@ import pytest
 
 from chaos.live import LiveCluster, swoosh
 from chaos.live.disk import wipe
-from cluster.cli.shared import UNKNOWN_EXIT
+from cluster.cli.errors import UNKNOWN_EXIT
 from cluster.http.parameters import OPENAPI
 from swoosh.client import Accepted, Board, Client, Refused, Rejected
 from swoosh.client.answers import FactAccepted

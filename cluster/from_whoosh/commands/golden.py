@@ -11,18 +11,11 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from cluster.cli.shared import (
-    address,
-    fail,
-    in_one_line,
-    need,
-    print_table,
-    read_object,
-    read_text,
-    run,
-    say,
-    token_option,
-)
+from cluster.cli.connection import address, token_option
+from cluster.cli.errors import in_one_line, run
+from cluster.cli.messages import fail, need, say
+from cluster.cli.options import read_object, read_text
+from cluster.cli.output import print_table
 from cluster.runtime.clock import SystemClock
 from swoosh.client import retry
 from swoosh.client.transport import HttpTransport, Lost, NotSent

@@ -8,18 +8,14 @@ from typing import Any
 import click
 import msgspec
 
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import run
+from cluster.cli.messages import fail
+from cluster.cli.options import read_text
+from cluster.cli.output import print_json, print_table
+from cluster.cli.project_options import key_option
 from cluster.cli.propose import command, report
-from cluster.cli.shared import (
-    Connection,
-    chart_in_force,
-    connected,
-    fail,
-    key_option,
-    print_json,
-    print_table,
-    read_text,
-    run,
-)
+from cluster.cli.queries import chart_in_force
 from cluster.from_whoosh.parts import PARTS
 from cluster.from_whoosh.stop_signs import SOURCES
 from swoosh.chart import strict_yaml

@@ -8,20 +8,11 @@ from typing import TYPE_CHECKING
 import click
 import msgspec
 
-from cluster.cli.shared import (
-    Connection,
-    connected,
-    fail,
-    in_one_line,
-    need,
-    output_option,
-    print_json,
-    print_table,
-    read_text,
-    run,
-    say,
-    token_option,
-)
+from cluster.cli.connection import Connection, connected, token_option
+from cluster.cli.errors import in_one_line, run
+from cluster.cli.messages import fail, need, say
+from cluster.cli.options import read_text
+from cluster.cli.output import output_option, print_json, print_table
 from cluster.from_whoosh.commands.golden import FILE, asked, new_file, reads_of
 from swoosh.errors import Malformed
 

@@ -8,7 +8,11 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cluster.cli.shared import Connection, connected, fail, in_one_line, print_json, print_table, read_text, run, say
+from cluster.cli.connection import Connection, connected
+from cluster.cli.errors import in_one_line, run
+from cluster.cli.messages import fail, say
+from cluster.cli.options import read_text
+from cluster.cli.output import print_json, print_table
 from cluster.from_whoosh.commands.golden import FILE, asked, reads_of
 
 if TYPE_CHECKING:

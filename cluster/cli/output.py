@@ -1,0 +1,59 @@
+"""Prints a command's result on standard output, as a table or as JSON.
+
+rich is imported only for a table.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+import click
+import msgspec
+
+from cluster.cli.messages import plain
+
+output_option = click.option(
+    "-o",
+    "--output",
+    type=click.Choice(["table", "json"]),
+    default="table",
+    show_default=True,
+    help="Print a table for people, or JSON for scripts.",
+)
+
+
+def print_json(document: Any) -> None:
+    """Print a document as JSON."""
+    click.echo(msgspec.json.format(msgspec.json.encode(document), indent=2).decode())
+
+
+def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]], *, title: str | None = None) -> None:
+    """Print a table. If the output is not a terminal, its width is not limited.
+
+    The first column has what one types into the next command, so it is never cut. If it would leave less than half of
+    the width to the others, each row gets more lines of the terminal.
+    """
+    from rich.cells import cell_len
+    from rich.console import Console
+    from rich.table import Column, Table
+
+    table = Table(Column(columns[0], no_wrap=True), *columns[1:], title=title, box=None, pad_edge=False)
+    table.title_justify = "left"
+    for row in rows:
+        table.add_row(*(plain("-" if cell is None else str(cell).expandtabs(1)) for cell in row))
+    console = Console(highlight=False)
+    longest = max((cell_len(str(each)) for each in table.columns[0].cells), default=0)
+    console.width = console.width * (1 + 2 * longest // console.width) if console.is_terminal else sys.maxsize
+    console.print(table)
+
+
+def show(output: str, document: Any, columns: Sequence[str], rows: Iterable[Sequence[Any]], last: str = "") -> None:
+    """Print what a command found as its option --output says: the document, or its rows in a table and a last line."""
+    if output == "json":
+        print_json(document)
+        return
+    print_table(columns, rows)
+    if last:
+        click.echo(last)

@@ -1,0 +1,32 @@
+"""Sends a command's proposal, and reports an interruption as an unknown outcome."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+import msgspec
+
+from swoosh.client import Client, ClientError, Outcome, Refused, Unknown
+from swoosh.outcome import Code
+
+
+async def submit(client: Client, transition: str, *, project: str, **content: Any) -> Outcome:
+    """``client.propose``. If the user interrupts it, the outcome is unknown, and is reported with its key."""
+    key = content.pop("idem_key", None) or client.new_key(project, transition)
+    try:
+        outcome = await client.propose(transition, project=project, idem_key=key, **content)
+    except asyncio.CancelledError:
+        return Unknown(key, "interrupted before the answer came")
+    if isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_SIGNER:
+        return await _with_cluster(client, outcome)
+    return outcome
+
+
+async def _with_cluster(client: Client, refused: Refused) -> Refused:
+    """The refusal, and which cluster gave it: the signer may be known to another one."""
+    try:
+        cluster_id = (await client.health())["cluster_id"]
+    except ClientError:
+        return refused
+    return msgspec.structs.replace(refused, reasons=(*refused.reasons, f"the cluster that answered is {cluster_id}"))
