@@ -1,4 +1,4 @@
-"""Council: the agents that work on a project, elected by a quorum (Brief §4, §6, §11).
+"""Elects the council, whose members are the agents that work on a project (Brief §4, §6, §11).
 
 An election fixes roles, electorate and threshold. Agents claim open roles, and electors sign the exact set of claims;
 after that the claimants become members. Two nodes that saw different claims cannot both get a quorum, so there are
@@ -27,7 +27,6 @@ from swoosh.hlc import duration_text
 from swoosh.inputs import (
     Count,
     DescribedFormation,
-    Formation,
     Inputs,
     Principal,
     Text,
@@ -43,18 +42,18 @@ from swoosh.state import Certificate, Claim, Council, Identity, Member, Vote
 
 ELECTORS_MIN = 3  # fewer cannot outvote one that is wrong; a one-node cluster has only one
 
-# --- what is sent -----------------------------------------------------------------------------------------------------
+# --- inputs -----------------------------------------------------------------------------------------------------------
 
 
 @inputs
-class Profiles(Inputs, frozen=True):
-    """The roles to fill, the principals who may vote, how many of them it takes, and whether the cluster asks agents
-    to claim the roles."""
+class DescribedProfiles(Inputs, frozen=True):
+    """Lists the roles to fill and the principals who may vote. It also says how many votes it takes, and whether the
+    cluster asks agents to claim the roles."""
 
     roles: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.ROLES_MAX)]
     electorate: Annotated[tuple[Principal, ...], Meta(min_length=1, max_length=limits.ELECTORS_MAX)]
     threshold: Count
-    formation: Formation | None = None
+    formation: DescribedFormation | None = None
 
     def __post_init__(self) -> None:
         check_names("roles", *self.roles)
@@ -65,16 +64,8 @@ class Profiles(Inputs, frozen=True):
 
 
 @inputs
-class DescribedProfiles(Profiles, frozen=True):
-    """The roles to fill, the principals who may vote, how many of them it takes, and whether the cluster asks agents
-    to claim the roles."""
-
-    formation: DescribedFormation | None = None
-
-
-@inputs
 class RoleClaim(Inputs, frozen=True):
-    """A role, and the name of the agent that claims it."""
+    """Names a role, and the agent that claims it."""
 
     role: str
     agent: str
@@ -85,7 +76,8 @@ class RoleClaim(Inputs, frozen=True):
 
 
 class Ballot(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One vote: ``approve``, ``eject:<role>`` or ``reelect``, signed by its voter (see signing.vote_preimage)."""
+    """Holds one vote, which is ``approve``, ``eject:<role>`` or ``reelect``. Its voter signs
+    ``signing.vote_preimage``."""
 
     voter: Principal
     vote: quorum.Motion
@@ -101,7 +93,7 @@ def _check_ballots(ballots: tuple[Ballot, ...]) -> None:
 
 @inputs
 class QuorumCertificate(Inputs, frozen=True):
-    """Votes for exactly the current set of claims."""
+    """Holds the votes for exactly the current set of claims."""
 
     election: Count
     member_set_hash: str
@@ -115,7 +107,7 @@ class QuorumCertificate(Inputs, frozen=True):
 
 @inputs
 class Ejection(Inputs, frozen=True):
-    """The role whose member is removed. Needs votes on the current member set unless an operator signs."""
+    """Names the role whose member is removed. That needs votes on the current member set, unless an operator signs."""
 
     role: str
     reason: Text
@@ -129,23 +121,9 @@ class Ejection(Inputs, frozen=True):
 
 
 @inputs
-class Reelection(Inputs, frozen=True):
-    """Why all members are removed. Needs votes on the current member set, which may be empty, unless an operator
-    signs."""
-
-    reason: Text
-    election: Count = 0
-    member_set_hash: str = ""
-    votes: Ballots = ()
-
-    def __post_init__(self) -> None:
-        _check_ballots(self.votes)
-
-
-@inputs
 class ReelectionCall(Inputs, frozen=True):
-    """Why all members are removed. Needs votes on the current member set, which may be empty, unless an operator
-    signs. With ``end_formation``, the cluster no longer offers the roles or votes by itself."""
+    """Says why all members are removed. That needs votes on the current member set, which may be empty, unless an
+    operator signs. With ``end_formation``, the cluster no longer offers the roles or votes by itself."""
 
     reason: Text
     election: Count = 0
@@ -158,11 +136,12 @@ class ReelectionCall(Inputs, frozen=True):
 
 
 @inputs
-class Tooling(Inputs, frozen=True):
-    """The pin of every tool (docs/integrations.md#tool-servers-mcp), and the content the council is then ready for."""
+class Tools(Inputs, frozen=True):
+    """Gives the pin of every tool that the council uses, if any (docs/integrations.md#tool-servers-mcp), and the
+    content for which the council is then ready."""
 
     content_hash: str
-    pins: Annotated[dict[str, Word], Meta(min_length=1, max_length=limits.TOOLS_MAX)]
+    pins: Annotated[dict[str, Word], Meta(max_length=limits.TOOLS_MAX)] = msgspec.field(default_factory=dict)
 
     def __post_init__(self) -> None:
         check_hashes("content_hash", self.content_hash)
@@ -172,14 +151,6 @@ class Tooling(Inputs, frozen=True):
                 pins.parse(pin)
             except ValueError as error:
                 raise ValueError(f"pins: {tool}: {error}") from None
-
-
-@inputs
-class Tools(Tooling, frozen=True):
-    """The pin of every tool (docs/integrations.md#tool-servers-mcp), none if the council uses none, and the content it
-    is then ready for."""
-
-    pins: Annotated[dict[str, Word], Meta(max_length=limits.TOOLS_MAX)] = msgspec.field(default_factory=dict)
 
 
 # --- electing ---------------------------------------------------------------------------------------------------------
@@ -209,36 +180,30 @@ def role_open(c: Context) -> Verdict:
     role, council = c.inputs.role, c.regions.council
     if role not in roles_of(council):
         return refused(f"the council has no role {role}; its roles are {', '.join(roles_of(council))}")
-    claim = _live_claims(c).get(role)
+    claim = _get_valid_claims(c).get(role)
     if claim is not None:
         return refused(f"{claim.agent} ({claim.principal}) has already claimed {role}; it must be released first")
     return passed(f"{role} is open")
 
 
 @guard
-def agent_eligible(c: Context) -> Verdict:
-    """Reads the claimant's identity and the claims; refuses one that is not an agent, or that has another role."""
-    vouched = c.principal != c.signer
+def agent_welcome(c: Context) -> Verdict:
+    """Reads the claimant's identity, the claims and the members that were removed; refuses a claimant that is not an
+    agent or has another role. If the cluster formed the council, it also refuses a role that was taken from this
+    agent."""
+    council, role, is_vouched_for = c.regions.council, c.inputs.role, c.principal != c.signer
+    removed = [(each.role, each.principal) for each in council.removed or ()]
+    if council.formation is not None and (role, c.principal) in removed:
+        return refused(f"{role} was taken from {c.principal}; claim another role, or wait for a re-election")
     if is_revoked(c, c.principal):
         return refused(f"the identity {c.principal} was revoked")
-    if not vouched and not has_role(c, c.principal, "agent"):
+    if not is_vouched_for and not has_role(c, c.principal, "agent"):
         return refused(f"{c.principal} lacks the role agent in {c.project}")
     if not is_printable(c.principal):
         return refused(f"{c.principal!r} cannot be a member: use printable ASCII without spaces")
-    taken = sorted(role for role, claim in _live_claims(c).items() if claim.principal == c.principal)
-    if taken:
-        return refused(f"{c.principal} has already claimed {taken[0]}; an agent can have one role")
-    return passed(f"{c.inputs.agent} is an agent{' its node vouches for' if vouched else ''} without a role")
-
-
-@guard
-def agent_welcome(c: Context) -> Verdict:
-    """Reads the members that were removed; refuses a role that was taken from this agent in a council that the cluster
-    formed, and otherwise decides as `agent_eligible` does."""
-    council, claimed = c.regions.council, (c.inputs.role, c.principal)
-    if council.formation is not None and claimed in [(each.role, each.principal) for each in council.removed or ()]:
-        return refused(f"{c.inputs.role} was taken from {c.principal}; claim another role, or wait for a re-election")
-    return agent_eligible(c)
+    if claimed := sorted(name for name, claim in _get_valid_claims(c).items() if claim.principal == c.principal):
+        return refused(f"{c.principal} has already claimed {claimed[0]}; an agent can have one role")
+    return passed(f"{c.inputs.agent} is an agent{' its node vouches for' if is_vouched_for else ''} without a role")
 
 
 @guard
@@ -258,9 +223,9 @@ def claim_owner_or_operator(c: Context) -> Verdict:
 @guard
 def quorum_certificate(c: Context) -> Verdict:
     """Reads claims, election, electorate and verified votes; refuses unless a quorum voted for exactly these claims."""
-    council, sent, claims = c.regions.council, c.inputs, _live_claims(c)
-    held = _set_hash(_members(claims))
-    electors = _counted(c)
+    council, sent, claims = c.regions.council, c.inputs, _get_valid_claims(c)
+    held = _hash_members(_list_members(claims))
+    electors = _list_valid_voters(c)
     faults = [f"the role {role} is not claimed yet" for role in council.planned_roles if role not in claims]
     if sent.election != council.election:
         faults.append(f"the certificate is for election {sent.election}, but this is election {council.election}")
@@ -273,41 +238,8 @@ def quorum_certificate(c: Context) -> Verdict:
             f"the certificate has the threshold {sent.threshold}, but this election needs {council.threshold}"
         )
     if len(electors) < council.threshold:
-        faults.append(_too_few(c, electors))
-    return refused(*faults) if faults else passed(f"{_share(c, electors)} signed {held}")
-
-
-@effect
-def open_election(c: Context) -> Mapping[str, Any]:
-    """Start a new election with the given rules."""
-    rules = replace(
-        c.regions.council,
-        planned_roles=c.inputs.roles,
-        electorate=tuple(sorted(map(normalise, c.inputs.electorate))),
-        threshold=c.inputs.threshold,
-        formation=None if c.inputs.formation is None else c.inputs.formation.kept,
-    )
-    return {"council": _new_election(rules, {})}
-
-
-@effect
-def begin_election(c: Context) -> Mapping[str, Any]:
-    """Start a new election with the given rules. Earlier removals end, unless a node repeats the rules by itself."""
-    council = open_election(c)["council"]
-    by_itself = c.signer == c.principal and "node" in c.roles
-    return {"council": replace(council, removed=c.regions.council.removed if by_itself else UNSET)}
-
-
-@effect
-def begin_election_v2(c: Context) -> Mapping[str, Any]:
-    """As `begin_election`. But if a node only replaces electors that have left the cluster, the election goes on with
-    its claims."""
-    held, new, known = c.regions.council, begin_election(c)["council"], c.registry.cluster.identities.entries
-    by_itself = c.signer == c.principal and "node" in c.roles
-    is_same = (held.phase, held.planned_roles, held.formation) == ("ELECT", new.planned_roles, new.formation)
-    if by_itself and is_same and any(known[elector].retired for elector in held.electorate):
-        return {"council": replace(held, electorate=new.electorate, threshold=new.threshold)}
-    return {"council": new}
+        faults.append(_describe_missing_votes(c, electors))
+    return refused(*faults) if faults else passed(f"{_describe_turnout(c, electors)} signed {held}")
 
 
 @effect
@@ -322,7 +254,7 @@ def begin_election_v3(c: Context) -> Mapping[str, Any]:
     if by_itself and is_same and any(known[elector].retired for elector in held.electorate):
         return {"council": electors}
     rules = replace(electors, planned_roles=sent.roles, formation=formation)
-    return {"council": replace(_next_election(rules), removed=held.removed if by_itself else UNSET)}
+    return {"council": replace(_begin_next_election(rules), removed=held.removed if by_itself else UNSET)}
 
 
 @effect
@@ -333,31 +265,31 @@ def claim_role(c: Context) -> Mapping[str, Any]:
 
 
 @effect
-def release_role(c: Context) -> Mapping[str, Any]:
-    """Open the role again. The number of releases distinguishes a later claim from a repeated one."""
-    council, role = c.regions.council, c.inputs.role
-    claims = {name: claim for name, claim in council.claims.items() if name != role}
-    releases = {**council.releases, role: council.releases.get(role, 0) + 1}
-    return {"council": replace(council, claims=claims, releases=releases)}
-
-
-@effect
 def free_role(c: Context) -> Mapping[str, Any]:
-    """Open the role again. If an operator takes it from its claimant, remember that."""
-    council, claim = c.regions.council, c.regions.council.claims[c.inputs.role]
-    taken = () if claim.principal == c.principal else (Member(c.inputs.role, claim.agent, claim.principal),)
-    return {"council": _with_removed(release_role(c)["council"], council, taken)}
+    """Open the role again. If an operator takes it from its claimant, remember that.
+
+    The number of releases distinguishes a later claim from a repeated one.
+    """
+    council, role = c.regions.council, c.inputs.role
+    claim = council.claims[role]
+    released = replace(
+        council,
+        claims={name: each for name, each in council.claims.items() if name != role},
+        releases={**council.releases, role: council.releases.get(role, 0) + 1},
+    )
+    taken = () if claim.principal == c.principal else (Member(role, claim.agent, claim.principal),)
+    return {"council": _record_removals(released, council, taken)}
 
 
 @effect
 def seat_members(c: Context) -> Mapping[str, Any]:
     """Make the certified claimants members, and store the votes that counted in the certificate."""
-    council, electors = c.regions.council, _counted(c)
-    members = _members(_live_claims(c))
+    council, electors = c.regions.council, _list_valid_voters(c)
+    members = _list_members(_get_valid_claims(c))
     signatures = {normalise(ballot.voter): ballot.signature for ballot in c.inputs.votes}
     certificate = Certificate(
         election=council.election,
-        member_set_hash=_set_hash(members),
+        member_set_hash=_hash_members(members),
         threshold=council.threshold,
         votes=tuple(Vote(elector, signatures[elector]) for elector in electors),
     )
@@ -393,27 +325,6 @@ def tools_green(c: Context) -> Verdict:
     if faults:
         return refused(*faults, facts=tuple(cited))
     return passed(f"{len(cited)} tools answer with their pinned versions", facts=tuple(cited))
-
-
-@guard
-def tools_green_or_unused(c: Context) -> Verdict:
-    """Reads what `tools_green` reads; refuses also to pin none where tools are known, unless an operator signs."""
-    if c.inputs.pins:
-        return tools_green(c)
-    facts_known = c.registry.facts.entries.values()
-    known = sorted(each.subject for each in facts_known if each.kind == "tool" and each.expires_at > c.now_ms)
-    if known and not signed_by_operator(c):
-        names = ", ".join(known[:10])
-        return refused(f"tools are known here ({names}); pin those that the council uses, or let an operator say none")
-    return passed("the council uses no tools")
-
-
-@guard
-def tools_green_or_unused_v2(c: Context) -> Verdict:
-    """Reads the facts about tools, and the signer; refuses if a tool does not match its pin. Unless an operator signs,
-    it also refuses to pin no tool at all if one was reported within the last day."""
-    # A tool is known until its probe was silent for a day.
-    return tools_green_or_unused(c if c.inputs.pins else c._replace(stamp_us=c.stamp_us - facts.KEPT_MS * 1000))
 
 
 @guard
@@ -459,7 +370,7 @@ def operator_or_quorum(c: Context) -> Verdict:
     """Reads the signer and the votes; refuses unless an operator signs, or a quorum has voted for this step."""
     if signed_by_operator(c):
         return passed("an operator decides")
-    council, sent, electors = c.regions.council, c.inputs, _counted(c)
+    council, sent, electors = c.regions.council, c.inputs, _list_valid_voters(c)
     faults: list[str] = []
     if sent.election != council.election:
         faults.append(f"the votes are for election {sent.election}, but this is election {council.election}")
@@ -467,30 +378,8 @@ def operator_or_quorum(c: Context) -> Verdict:
         faults.append(f"the votes are for the members {sent.member_set_hash or '(none)'}, but the council's are "
                       f"{council.member_set_hash or '(none)'}")  # fmt: skip
     if len(electors) < council.threshold:
-        faults.append(_too_few(c, electors))
-    return refused(*faults) if faults else passed(f"{_share(c, electors)} decide")
-
-
-@effect
-def eject_member(c: Context) -> Mapping[str, Any]:
-    """Remove one member. The others keep their roles as claims, which the new election must certify again."""
-    others = {m.role: Claim(m.agent, m.principal) for m in c.regions.council.members if m.role != c.inputs.role}
-    return {"council": _new_election(c.regions.council, others)}
-
-
-@effect
-def unseat_member(c: Context) -> Mapping[str, Any]:
-    """Remove one member, and remember that. The others keep their roles as claims, which the new election must certify
-    again."""
-    council = c.regions.council
-    taken = tuple(member for member in council.members if member.role == c.inputs.role)
-    return {"council": _with_removed(eject_member(c)["council"], council, taken)}
-
-
-@effect
-def clear_council(c: Context) -> Mapping[str, Any]:
-    """Remove all members and claims."""
-    return {"council": _new_election(c.regions.council, {})}
+        faults.append(_describe_missing_votes(c, electors))
+    return refused(*faults) if faults else passed(f"{_describe_turnout(c, electors)} decide")
 
 
 @effect
@@ -500,25 +389,25 @@ def unseat_member_v2(c: Context) -> Mapping[str, Any]:
     council, role = c.regions.council, c.inputs.role
     claims = {each.role: Claim(each.agent, each.principal) for each in council.members if each.role != role}
     taken = tuple(each for each in council.members if each.role == role)
-    return {"council": _with_removed(replace(_next_election(council), claims=claims), council, taken)}
+    return {"council": _record_removals(replace(_begin_next_election(council), claims=claims), council, taken)}
 
 
 @effect
 def clear_council_v2(c: Context) -> Mapping[str, Any]:
     """Remove all members and claims. If the inputs say so, the cluster stops forming the council by itself."""
-    council = _next_election(c.regions.council)
+    council = _begin_next_election(c.regions.council)
     return {"council": replace(council, formation=None) if c.inputs.end_formation else council}
 
 
 # --- before a vote is in a certificate --------------------------------------------------------------------------------
 
-Known = Callable[[str], Identity | None]
-"""The registered identity of a principal, revoked or not."""
+IdentityLookup = Callable[[str], Identity | None]
+"""Returns the registered identity of a principal, whether or not it is revoked."""
 
 
 class Poll(NamedTuple):
-    """What electors may vote on now: a motion about exactly these members of this election. ``lacking`` lists the roles
-    that must be claimed before a vote can seat the council."""
+    """Describes what electors may vote on now: a motion about exactly these members of this election. ``lacking`` lists
+    the roles that must be claimed before a vote can seat the council."""
 
     project: str
     motion: str
@@ -531,7 +420,7 @@ class Poll(NamedTuple):
     lacking: tuple[str, ...]
 
     def objection(self, vote: quorum.Vote) -> Refused | None:
-        """Why a vote does not count here, even with a valid signature; None if it does."""
+        """Say why a vote does not count here, even with a valid signature. Return None if it counts."""
         voter = normalise(vote.voter)
         if voter not in self.electors:
             reason = f"{voter[:120]} cannot vote in election {self.election}"
@@ -546,18 +435,18 @@ class Poll(NamedTuple):
         return Refused(Code.STALE_STATE, (reason,), self.project, self.transition)
 
 
-def poll(project: str, council: Council, motion: str, known: Known) -> Poll | Refused:
-    """The current vote, or why there is none. It states what the guards will require, and does not check a
-    certificate."""
+def poll(project: str, council: Council, motion: str, known: IdentityLookup) -> Poll | Refused:
+    """Return what electors may vote on now, or why they cannot. This states what the guards will require, and does not
+    check a certificate."""
     lacking: tuple[str, ...] = ()
     if motion == quorum.APPROVE:
         if council.members or not council.electorate:
-            return _no_poll(
+            return _refuse_poll(
                 project,
                 "there is no open election: the council is already elected, or its roles and electors are not set yet",
             )
-        transition, claims = "COUNCIL_QUORUM_CERT", _unrevoked(council.claims, known)
-        members = _members(claims)
+        transition, claims = "COUNCIL_QUORUM_CERT", _drop_revoked_claims(council.claims, known)
+        members = _list_members(claims)
         lacking = tuple(role for role in council.planned_roles if role not in claims)
     elif motion == quorum.REELECT:
         transition, members = "COUNCIL_REELECTION_CALLED", council.members
@@ -565,7 +454,7 @@ def poll(project: str, council: Council, motion: str, known: Known) -> Poll | Re
         transition, members = "COUNCIL_MEMBER_EJECTED", council.members
     else:
         seats = ", ".join(quorum.EJECT + member.role for member in council.members)
-        return _no_poll(
+        return _refuse_poll(
             project, f"a vote cannot say {motion[:80]!r}; it can say {seats or quorum.APPROVE} or {quorum.REELECT}"
         )
     return Poll(
@@ -574,7 +463,7 @@ def poll(project: str, council: Council, motion: str, known: Known) -> Poll | Re
         transition=transition,
         election=council.election,
         members=members,
-        member_set_hash=_set_hash(members) if members or motion == quorum.APPROVE else "",
+        member_set_hash=_hash_members(members) if members or motion == quorum.APPROVE else "",
         threshold=council.threshold,
         electors=tuple(name for name in council.electorate if holds(known(name), "elector", project)),
         lacking=lacking,
@@ -582,39 +471,28 @@ def poll(project: str, council: Council, motion: str, known: Known) -> Poll | Re
 
 
 def roles_of(council: Council) -> tuple[str, ...]:
-    """Every role that may be claimed: first the planned ones, which are required, then the optional ones."""
+    """Return every role that may be claimed: first the planned ones, which are required, then the optional ones."""
     return council.planned_roles + (council.formation.optional_roles if council.formation is not None else ())
 
 
 def is_settled(council: Council, vote: quorum.Vote) -> bool:
-    """Whether the vote is for the same member set that this election has already certified."""
+    """Say whether the vote is for the same member set that this election has already certified."""
     held = council.certificate
     if held is None or vote.vote != quorum.APPROVE:
         return False
     return (vote.election, vote.member_set_hash) == (held.election, held.member_set_hash)
 
 
-def _no_poll(project: str, reason: str) -> Refused:
+def _refuse_poll(project: str, reason: str) -> Refused:
     return Refused(Code.STALE_STATE, (reason,), project)
 
 
 # --- shared -----------------------------------------------------------------------------------------------------------
 
 
-def _new_election(council: Council, claims: dict[str, Claim]) -> Council:
-    return Council(
-        phase=council.phase,
-        planned_roles=council.planned_roles,
-        electorate=council.electorate,
-        threshold=council.threshold,
-        formation=council.formation,
-        election=council.election + 1,
-        claims=claims,
-    )
-
-
-def _next_election(council: Council) -> Council:
-    """The council at the start of another election, with the same rules and tools, and without members or claims."""
+def _begin_next_election(council: Council) -> Council:
+    """Return the council at the start of another election. It has the same rules and tools, and no members or
+    claims."""
     return Council(
         phase=council.phase,
         planned_roles=council.planned_roles,
@@ -627,38 +505,40 @@ def _next_election(council: Council) -> Council:
     )
 
 
-def _with_removed(council: Council, before: Council, taken: tuple[Member, ...]) -> Council:
+def _record_removals(council: Council, before: Council, taken: tuple[Member, ...]) -> Council:
+    """Return ``council`` with the latest removals: those that ``before`` has, and the ``taken`` members."""
     removed = (*(before.removed or ()), *taken)[-limits.REMOVALS_KEPT :]
     return replace(council, removed=removed or UNSET)
 
 
-def _live_claims(c: Context) -> dict[str, Claim]:
-    return _unrevoked(c.regions.council.claims, c.registry.cluster.identities.entries.get)
+def _get_valid_claims(c: Context) -> dict[str, Claim]:
+    return _drop_revoked_claims(c.regions.council.claims, c.registry.cluster.identities.entries.get)
 
 
-def _unrevoked(claims: Mapping[str, Claim], known: Known) -> dict[str, Claim]:
-    """The claims that are not by a revoked identity. An unregistered claimant counts: a node reported it."""
+def _drop_revoked_claims(claims: Mapping[str, Claim], known: IdentityLookup) -> dict[str, Claim]:
+    """Return the claims that are not by a revoked identity. An unregistered claimant counts, since a node reported
+    it."""
     holders = {role: known(claim.principal) for role, claim in claims.items()}
     return {role: claims[role] for role, holder in holders.items() if holder is None or not holder.revoked}
 
 
-def _members(claims: Mapping[str, Claim]) -> tuple[Member, ...]:
+def _list_members(claims: Mapping[str, Claim]) -> tuple[Member, ...]:
     return tuple(Member(role, claim.agent, claim.principal) for role, claim in sorted(claims.items()))
 
 
-def _set_hash(members: Iterable[Member]) -> str:
+def _hash_members(members: Iterable[Member]) -> str:
     return quorum.member_set_hash((member.role, member.agent, member.principal) for member in members)
 
 
-def _counted(c: Context) -> tuple[str, ...]:
-    """The electors of this election whose vote was verified and who may still vote, sorted."""
+def _list_valid_voters(c: Context) -> tuple[str, ...]:
+    """Return the electors of this election whose vote was verified and who may still vote, in sorted order."""
     return tuple(elector for elector in c.regions.council.electorate
                  if elector in c.voters and has_role(c, elector, "elector"))  # fmt: skip
 
 
-def _too_few(c: Context, electors: tuple[str, ...]) -> str:
-    return f"{_share(c, electors)} have signed; {c.regions.council.threshold} are needed"
+def _describe_missing_votes(c: Context, electors: tuple[str, ...]) -> str:
+    return f"{_describe_turnout(c, electors)} have signed; {c.regions.council.threshold} are needed"
 
 
-def _share(c: Context, electors: tuple[str, ...]) -> str:
+def _describe_turnout(c: Context, electors: tuple[str, ...]) -> str:
     return f"{len(electors)} of {len(c.regions.council.electorate)} electors"

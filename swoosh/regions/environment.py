@@ -1,7 +1,8 @@
-"""Environment: assets are allocated, provisioned step by step, and can always be reverted (Brief §4, §11).
+"""Allocates the assets of a project's environment, provisions them step by step, and reverts them.
 
-Provisioning is a saga: a step is committed *before* anything happens outside, and its receipt afterwards. Only one step
-is in flight at a time, so after a crash it is known exactly what may have happened. The states of an asset:
+Provisioning is a saga (Brief §4, §11): a step is committed *before* anything happens outside, and its receipt
+afterwards. Only one step is in flight at a time, so after a crash it is known exactly what may have happened. An asset
+has these states:
 
     ALLOCATED → REQUESTED → CONFIRMED
                     └───────────┴→ REVERTING → REVERTED
@@ -33,8 +34,8 @@ from swoosh.state import Asset
 POOL = "default"
 
 
-class Step(NamedTuple):
-    """One step of the saga: the states it may leave, and the one it enters."""
+class SagaStep(NamedTuple):
+    """Describes one step of the saga: the states that it may leave, and the one that it enters."""
 
     sources: tuple[str, ...]
     target: str
@@ -42,15 +43,15 @@ class Step(NamedTuple):
 
 
 _STEPS = {
-    "ENVIRONMENT_EFFECT_REQUESTED": Step(("ALLOCATED",), "REQUESTED", requests=True),
-    "ENVIRONMENT_EFFECT_CONFIRMED": Step(("REQUESTED",), "CONFIRMED", requests=False),
-    "ENVIRONMENT_EFFECT_REVERT_REQUESTED": Step(("REQUESTED", "CONFIRMED"), "REVERTING", requests=True),
-    "ENVIRONMENT_EFFECT_REVERTED": Step(("REVERTING",), "REVERTED", requests=False),
+    "ENVIRONMENT_EFFECT_REQUESTED": SagaStep(("ALLOCATED",), "REQUESTED", requests=True),
+    "ENVIRONMENT_EFFECT_CONFIRMED": SagaStep(("REQUESTED",), "CONFIRMED", requests=False),
+    "ENVIRONMENT_EFFECT_REVERT_REQUESTED": SagaStep(("REQUESTED", "CONFIRMED"), "REVERTING", requests=True),
+    "ENVIRONMENT_EFFECT_REVERTED": SagaStep(("REVERTING",), "REVERTED", requests=False),
 }
 
 
-class Wanted(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One asset to allocate."""
+class WantedAsset(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Describes one asset to allocate."""
 
     name: str
     kind: Word
@@ -62,9 +63,9 @@ class Wanted(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 @inputs
 class Allocation(Inputs, frozen=True):
-    """All assets of the environment."""
+    """Lists all assets of the environment."""
 
-    assets: Annotated[tuple[Wanted, ...], Meta(min_length=1, max_length=limits.ASSETS_MAX)]
+    assets: Annotated[tuple[WantedAsset, ...], Meta(min_length=1, max_length=limits.ASSETS_MAX)]
 
     def __post_init__(self) -> None:
         check_distinct("assets", tuple(asset.name for asset in self.assets))
@@ -72,7 +73,7 @@ class Allocation(Inputs, frozen=True):
 
 @inputs
 class AssetStep(Inputs, frozen=True):
-    """An effect that is about to be requested. ``effect`` names the request; a receiver carries out each name once."""
+    """Names an effect that is about to be requested. A receiver carries out each ``effect`` only once."""
 
     asset: str
     effect: Word
@@ -83,7 +84,7 @@ class AssetStep(Inputs, frozen=True):
 
 @inputs
 class AssetReceipt(Inputs, frozen=True):
-    """The receiver's answer to the request ``effect``, by the hash of its receipt."""
+    """Gives the hash of the receipt with which the receiver has answered the request ``effect``."""
 
     asset: str
     effect: Word
@@ -96,7 +97,7 @@ class AssetReceipt(Inputs, frozen=True):
 
 @inputs
 class EnvironmentBuilt(Inputs, frozen=True):
-    """The hash of what was built."""
+    """Gives the hash of what was built."""
 
     environment_hash: str
 
@@ -133,7 +134,7 @@ def saga_step_next(c: Context) -> Verdict:
     if asset.state not in step.sources:
         return refused(f"asset {name} is {asset.state}; this step needs it to be {' or '.join(step.sources)}")
     if not step.requests:
-        return _answers(c, asset)
+        return _require_matching_receipt(c, asset)
     other = asset_in_flight(c.regions.environment)
     if other not in (None, name):
         return refused(f"asset {other} is still {assets[other].state}; assets are changed one at a time")
@@ -145,43 +146,15 @@ def saga_step_next(c: Context) -> Verdict:
 @guard
 def all_assets_present(c: Context) -> Verdict:
     """Reads the assets; refuses unless there is at least one, and all are CONFIRMED."""
-    return _all_in(c, ("CONFIRMED",), none_is_enough=False)
+    if not c.regions.environment.assets:
+        return refused("the project has no assets; allocate them first")
+    return _require_asset_states(c, ("CONFIRMED",))
 
 
 @guard
 def all_assets_reverted(c: Context) -> Verdict:
     """Reads the assets; refuses while an asset that was requested is not yet REVERTED."""
-    return _all_in(c, ("REVERTED", "ALLOCATED"), none_is_enough=True)
-
-
-@guard
-def health_facts_green(c: Context) -> Verdict:
-    """Reads the project's health fact; refuses unless it is fresh and green."""
-    fact = c.fresh("health", c.project)
-    if fact is None:
-        return refused(f"the health of {c.project} is unknown; wait for its probe to report")
-    health = said(fact, facts.Health)
-    if health.status != "green":
-        return refused(
-            f"the environment's health is {health.status[:40]}, not green: {health.detail[:200]}", facts=(fact.digest,)
-        )
-    return passed("health is green", facts=(fact.digest,))
-
-
-@guard
-def health_facts_amber_or_operator(c: Context) -> Verdict:
-    """Reads the health fact and the signer; refuses if health is green or unknown, unless an operator signs."""
-    if signed_by_operator(c):
-        return passed("an operator takes the environment out of service")
-    fact = c.fresh("health", c.project)
-    if fact is None:
-        return refused(
-            f"the health of {c.project} is unknown; wait for its probe to report, or ask an operator to sign"
-        )
-    health = said(fact, facts.Health)
-    if health.status == "green":
-        return refused("the environment is healthy; only an operator can take it out of service", facts=(fact.digest,))
-    return passed(f"health is {health.status[:40]}: {health.detail[:200]}", facts=(fact.digest,))
+    return _require_asset_states(c, ("REVERTED", "ALLOCATED"))
 
 
 @guard
@@ -203,29 +176,49 @@ def in_service_or_operator(c: Context) -> Verdict:
 def unhealthy_or_operator(c: Context) -> Verdict:
     """Reads the health fact and the signer; refuses if an operator has already taken the environment out of service.
     Other signers than operators are also refused unless it is in service and reported as unhealthy."""
-    held = c.regions.environment
-    if held.withdrawn_by:
-        return refused(f"the operator {held.withdrawn_by} took the environment out of service already")
-    if held.phase == "DEGRADED" and not signed_by_operator(c):
+    environment = c.regions.environment
+    if environment.withdrawn_by:
+        return refused(f"the operator {environment.withdrawn_by} took the environment out of service already")
+    if signed_by_operator(c):
+        return passed("an operator takes the environment out of service")
+    if environment.phase == "DEGRADED":
         return refused("the environment is out of service already; only an operator can make that last")
-    return health_facts_amber_or_operator(c)
+    fact = c.fresh("health", c.project)
+    if fact is None:
+        return refused(
+            f"the health of {c.project} is unknown; wait for its probe to report, or ask an operator to sign"
+        )
+    health = said(fact, facts.Health)
+    if health.status == "green":
+        return refused("the environment is healthy; only an operator can take it out of service", facts=(fact.digest,))
+    return passed(f"health is {health.status[:40]}: {health.detail[:200]}", facts=(fact.digest,))
 
 
 @guard
 def no_fault_reported(c: Context) -> Verdict:
     """Reads the health fact; refuses unless it is fresh and green. A project without assets needs no health fact."""
-    if not c.regions.environment.assets and c.fresh("health", c.project) is None:
-        return passed("the project has no assets that could be ill")
-    return health_facts_green(c)
+    fact = c.fresh("health", c.project)
+    if fact is None:
+        if not c.regions.environment.assets:
+            return passed("the project has no assets that could be ill")
+        return refused(f"the health of {c.project} is unknown; wait for its probe to report")
+    health = said(fact, facts.Health)
+    if health.status != "green":
+        return refused(
+            f"the environment's health is {health.status[:40]}, not green: {health.detail[:200]}", facts=(fact.digest,)
+        )
+    return passed("health is green", facts=(fact.digest,))
 
 
 @guard
-def assets_present_or_unneeded(c: Context) -> Verdict:
-    """Reads assets, capacity, signer; refuses unless all are CONFIRMED, or none is needed or to be had."""
-    held = c.regions.environment
-    if held.assets:
-        return all_assets_present(c)
-    if held.phase == "ALLOCATE" and c.fresh("capacity", POOL) is not None and not signed_by_operator(c):
+def assets_present_or_unneeded_v2(c: Context) -> Verdict:
+    """Reads the assets, the capacity facts and the signer; refuses unless all assets are CONFIRMED. A project without
+    assets is refused only if an outside system has offered capacity within the last day, and no operator signs."""
+    environment, capacity = c.regions.environment, c.registry.fact("capacity", POOL)
+    if environment.assets:
+        return _require_asset_states(c, ("CONFIRMED",))
+    is_offered = capacity is not None and capacity.expires_at > c.now_ms - facts.KEPT_MS
+    if environment.phase == "ALLOCATE" and is_offered and not signed_by_operator(c):
         return refused(
             "an effect receiver provides assets here; allocate those of the project (`swoosh worker provision`), "
             "or let an operator say that it needs none"
@@ -233,20 +226,12 @@ def assets_present_or_unneeded(c: Context) -> Verdict:
     return passed("the project needs no assets")
 
 
-@guard
-def assets_present_or_unneeded_v2(c: Context) -> Verdict:
-    """Reads the assets, the capacity facts and the signer; refuses unless all assets are CONFIRMED. A project without
-    assets is refused only if an outside system has offered capacity within the last day, and no operator signs."""
-    # A receiver is known until it was silent for a day.
-    return assets_present_or_unneeded(c._replace(stamp_us=c.stamp_us - facts.KEPT_MS * 1000))
-
-
 @effect
 def allocate(c: Context) -> Mapping[str, Any]:
     """Record the planned assets. Nothing is requested yet."""
     held = c.regions.environment
     assets = MerkleMap({asset.name: Asset("ALLOCATED", asset.kind, asset.units) for asset in c.inputs.assets})
-    return _moved(c, assets=assets, allocation=held.allocation + 1, environment_hash="", health="", basis="")
+    return _with_changes(c, assets=assets, allocation=held.allocation + 1, environment_hash="", health="", basis="")
 
 
 @effect
@@ -254,25 +239,13 @@ def saga_step(c: Context) -> Mapping[str, Any]:
     """Move the asset to the step's state. Store the name and log index of a request, or the receipt of an answer."""
     step, assets, sent = _STEPS[c.transition.name], c.regions.environment.assets, c.inputs
     news = {"effect": sent.effect, "index": c.log_index} if step.requests else {"receipt": sent.receipt}
-    return _moved(c, assets=assets.set(sent.asset, replace(assets[sent.asset], state=step.target, **news)))
+    return _with_changes(c, assets=assets.set(sent.asset, replace(assets[sent.asset], state=step.target, **news)))
 
 
 @effect
 def record_environment(c: Context) -> Mapping[str, Any]:
     """Record the hash of what was built."""
-    return _moved(c, environment_hash=c.inputs.environment_hash)
-
-
-@effect
-def record_health(c: Context) -> Mapping[str, Any]:
-    """Record that the environment is healthy for the given content."""
-    return _moved(c, health="green", basis=c.inputs.content_hash)
-
-
-@effect
-def record_degradation(c: Context) -> Mapping[str, Any]:
-    """Record why the environment is out of service. It is then healthy for no content."""
-    return _moved(c, health=c.inputs.reason, basis="")
+    return _with_changes(c, environment_hash=c.inputs.environment_hash)
 
 
 @effect
@@ -281,7 +254,7 @@ def return_to_service(c: Context) -> Mapping[str, Any]:
     gives the environment its hash."""
     built = c.regions.environment.environment_hash or digest("environment", {})
     changes = {"health": "green", "basis": c.inputs.content_hash, "withdrawn_by": UNSET}
-    return _moved(c, environment_hash=built, **changes)
+    return _with_changes(c, environment_hash=built, **changes)
 
 
 @effect
@@ -289,37 +262,33 @@ def take_out_of_service(c: Context) -> Mapping[str, Any]:
     """Record why the environment is out of service, and the operator if one signed. It is then healthy for no
     content."""
     operator = c.signer if signed_by_operator(c) else UNSET
-    return _moved(c, health=c.inputs.reason, basis="", withdrawn_by=operator)
-
-
-@effect
-def clear_environment(c: Context) -> Mapping[str, Any]:
-    """Remove all assets. The reason is kept until the next allocation."""
-    return _moved(c, assets=MerkleMap(), environment_hash="", health=c.inputs.reason, basis="")
+    return _with_changes(c, health=c.inputs.reason, basis="", withdrawn_by=operator)
 
 
 @effect
 def remove_environment(c: Context) -> Mapping[str, Any]:
     """Remove all assets, and an operator's withdrawal with them. The reason is kept until the next allocation."""
-    return _moved(c, assets=MerkleMap(), environment_hash="", health=c.inputs.reason, basis="", withdrawn_by=UNSET)
+    return _with_changes(
+        c, assets=MerkleMap(), environment_hash="", health=c.inputs.reason, basis="", withdrawn_by=UNSET
+    )
 
 
-def _answers(c: Context, asset: Asset) -> Verdict:
+def _require_matching_receipt(c: Context, asset: Asset) -> Verdict:
+    """Pass if the receipt is for the effect that was requested for this asset, and otherwise refuse."""
     if c.inputs.effect != asset.effect:
         return refused(f"the receipt is for the effect {c.inputs.effect}, but {asset.effect} was requested")
     return passed(f"the receiver answered effect {asset.effect}")
 
 
-def _all_in(c: Context, states: tuple[str, ...], *, none_is_enough: bool) -> Verdict:
+def _require_asset_states(c: Context, states: tuple[str, ...]) -> Verdict:
+    """Pass if every asset is in one of these states, and otherwise refuse."""
     assets = c.regions.environment.assets
     others = sorted(name for name, asset in assets.items() if asset.state not in states)
     if others:
         seen = f"{others[0]} is {assets[others[0]].state}"
         return refused(f"{len(others)} of {len(assets)} assets are not yet {' or '.join(states)}: {seen}")
-    if not assets and not none_is_enough:
-        return refused("the project has no assets; allocate them first")
     return passed(f"{len(assets)} assets are {' or '.join(states)}")
 
 
-def _moved(c: Context, **changes: Any) -> Mapping[str, Any]:
+def _with_changes(c: Context, **changes: Any) -> Mapping[str, Any]:
     return {"environment": replace(c.regions.environment, **changes)}

@@ -1,4 +1,4 @@
-"""Execution: the loop PLAN → WORK → REVIEW → REVERB → PLAN, one turn per window (Brief §4, §6, §11).
+"""Runs a council's cycle PLAN → WORK → REVIEW → REVERB → PLAN, once per window (Brief §4, §6, §11).
 
 A plan is locked to three hashes: content, council, environment. If one of them changes, work under the plan is refused
 (``pins_hold``) until an operator drops the plan. Running work therefore never sees another index, council or
@@ -16,10 +16,10 @@ from typing import Annotated, Any
 from msgspec import UNSET, Meta
 from msgspec.structs import replace
 
-from swoosh import limits, quorum, windows
+from swoosh import limits, windows
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.council_review import APPROVE, REJECT, CouncilReview
-from swoosh.guards import has_role, is_revoked, signed_by_operator
+from swoosh.guards import is_revoked, signed_by_operator
 from swoosh.hlc import time_text
 from swoosh.inputs import (
     Address,
@@ -38,15 +38,15 @@ from swoosh.state import Verdict as Review
 
 Duration = Annotated[int, Meta(ge=0, le=limits.DURATION_MS_MAX)]
 
-# --- what is sent -----------------------------------------------------------------------------------------------------
+# --- inputs -----------------------------------------------------------------------------------------------------------
 
 
 @inputs
 class PlanLock(Agreement, frozen=True):
-    """The plan, the hashes it is based on, and its tasks as {id: title}.
+    """Gives the plan, the hashes that it is based on, and its tasks as {id: title}.
 
     The time limits of the plan and of each claim are given in beats from the newest one received, and in milliseconds
-    from the time stamp. The one that ends first counts; 0 means no limit.
+    from the time stamp. The one that ends first counts, and 0 means no limit.
     """
 
     plan_hash: str
@@ -63,26 +63,20 @@ class PlanLock(Agreement, frozen=True):
 
 
 @inputs
-class TaskResult(Inputs, frozen=True):
-    """The task that is done, and the addresses of the evidence."""
+class DescribedResult(Inputs, frozen=True):
+    """Names the task that is done, and gives the address of the evidence and the text of the result."""
 
     task: str
     evidence: Address
+    result: OptionalText = ""
 
     def __post_init__(self) -> None:
         check_names("task", self.task)
 
 
 @inputs
-class DescribedResult(TaskResult, frozen=True):
-    """The task that is done, the address of the evidence, and the text of the result."""
-
-    result: OptionalText = ""
-
-
-@inputs
 class Approval(Inputs, frozen=True):
-    """A verdict, ``approve`` or ``reject``, on named tasks; a rejection says why."""
+    """Says ``approve`` or ``reject`` for the named tasks. A rejection says why."""
 
     verdict: str
     tasks: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.TASKS_MAX)]
@@ -99,7 +93,7 @@ class Approval(Inputs, frozen=True):
 
 @inputs
 class Artifacts(Inputs, frozen=True):
-    """The hashes of the artifacts made under the plan."""
+    """Lists the hashes of the artifacts that were made under the plan."""
 
     plan_hash: str
     artifacts: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.EVIDENCE_MAX)]
@@ -135,26 +129,7 @@ def pins_hold(c: Context) -> Verdict:
 @effect
 def begin_execution(c: Context) -> Mapping[str, Any]:
     """Record the first window."""
-    return {"execution": _in_window(c)}
-
-
-@effect
-def lock_plan(c: Context) -> Mapping[str, Any]:
-    """Record the plan with its pins, and open every task."""
-    sent, beat = c.inputs, windows.beat_index(c.registry)
-    plan = Plan(
-        plan_hash=sent.plan_hash,
-        content_hash=sent.content_hash,
-        member_set_hash=sent.member_set_hash,
-        environment_hash=sent.environment_hash,
-        window_id=c.window_id,
-        deadline_beat=_after(beat, sent.plan_beats),
-        deadline_ms=_after(c.now_ms, sent.plan_ms),
-        claim_beats=sent.claim_beats,
-        claim_ms=sent.claim_ms,
-    )
-    tasks = MerkleMap({name: Task(title) for name, title in sent.tasks.items()})
-    return {"execution": replace(_in_window(c), plan=plan, tasks=tasks)}
+    return {"execution": _enter_window(c)}
 
 
 @effect
@@ -168,17 +143,17 @@ def lock_plan_v2(c: Context) -> Mapping[str, Any]:
         member_set_hash=sent.member_set_hash,
         environment_hash=sent.environment_hash,
         window_id=c.window_id,
-        deadline_beat=_after(beat, sent.plan_beats),
-        deadline_ms=_after(c.now_ms, sent.plan_ms),
+        deadline_beat=_compute_deadline(beat, sent.plan_beats),
+        deadline_ms=_compute_deadline(c.now_ms, sent.plan_ms),
         claim_beats=sent.claim_beats,
         claim_ms=sent.claim_ms,
     )
     tasks = MerkleMap({name: Task(title) for name, title in sent.tasks.items()})
-    results = _with_ids_freed(c.regions.results, tasks)
-    return {"execution": replace(_in_window(c), plan=plan, tasks=tasks), "results": results}
+    results = _free_task_ids(c.regions.results, tasks)
+    return {"execution": replace(_enter_window(c), plan=plan, tasks=tasks), "results": results}
 
 
-def _with_ids_freed(results: Results, tasks: MerkleMap[Task]) -> Results:
+def _free_task_ids(results: Results, tasks: MerkleMap[Task]) -> Results:
     """Rename the finished tasks that have the id of one of these tasks."""
     entries = results.entries
     for name in tasks:
@@ -190,11 +165,11 @@ def _with_ids_freed(results: Results, tasks: MerkleMap[Task]) -> Results:
     return replace(results, entries=entries)
 
 
-def _with_finished_tasks(c: Context, *, delivered: bool) -> Results:
+def _add_finished_tasks(c: Context, *, delivered: bool) -> Results:
     """Add the finished tasks of the plan that ends now to the results."""
     execution, cycle = c.regions.execution, c.regions.cycle
     assert execution.plan is not None, "every phase in which a plan can end has one"
-    results = _with_ids_freed(c.regions.results, execution.tasks)  # if an older statechart has locked the plan
+    results = _free_task_ids(c.regions.results, execution.tasks)  # if an older statechart has locked the plan
     finished = (
         (name, FinishedTask(task, cycle, execution.plan.plan_hash, delivered, c.now_ms))
         for name, task in execution.tasks.entries()
@@ -207,13 +182,7 @@ def _with_finished_tasks(c: Context, *, delivered: bool) -> Results:
 def drop_plan_v2(c: Context) -> Mapping[str, Any]:
     """Remove the plan and its unfinished tasks. Finished tasks and earlier submissions stay."""
     execution = replace(c.regions.execution, plan=None, tasks=MerkleMap())
-    return {"execution": execution, "results": _with_finished_tasks(c, delivered=False)}
-
-
-@effect
-def drop_plan(c: Context) -> Mapping[str, Any]:
-    """Remove the plan's pins and tasks. Earlier submissions stay."""
-    return {"execution": replace(c.regions.execution, plan=None, tasks=MerkleMap())}
+    return {"execution": execution, "results": _add_finished_tasks(c, delivered=False)}
 
 
 # --- work -------------------------------------------------------------------------------------------------------------
@@ -222,9 +191,9 @@ def drop_plan(c: Context) -> Mapping[str, Any]:
 @guard
 def task_open(c: Context) -> Verdict:
     """Reads the task; refuses one that is unknown, claimed or done."""
-    task = _task(c, c.inputs.task)
+    task = _find_task(c, c.inputs.task)
     if task is None:
-        return refused(_unknown(c.inputs.task))
+        return refused(_describe_unknown_task(c.inputs.task))
     if task.state == "OPEN" or (task.state == "CLAIMED" and is_revoked(c, task.owner)):
         return passed(f"task {c.inputs.task} is open")
     return refused(f"task {c.inputs.task} is already {task.state} by {task.owner}; choose an open one")
@@ -233,7 +202,7 @@ def task_open(c: Context) -> Verdict:
 @guard
 def agent_seated(c: Context) -> Verdict:
     """Reads the members; refuses a signer that is not a member of the council."""
-    role = _seats(c).get(c.principal)
+    role = _get_seats(c).get(c.principal)
     if role is None:
         return refused(f"{c.principal} is not a member of the council")
     return passed(f"{c.principal} is seated as {role}")
@@ -243,9 +212,9 @@ def agent_seated(c: Context) -> Verdict:
 def task_owner(c: Context) -> Verdict:
     """Reads the task; refuses anyone but its owner. After the claim expires, the owner may still finish the task until
     it is released."""
-    task = _task(c, c.inputs.task)
+    task = _find_task(c, c.inputs.task)
     if task is None:
-        return refused(_unknown(c.inputs.task))
+        return refused(_describe_unknown_task(c.inputs.task))
     if task.state != "CLAIMED" or task.owner != c.principal:
         return refused(f"task {c.inputs.task} is {task.state}; only the member who has claimed it can complete it")
     return passed(f"{c.principal} claimed task {c.inputs.task}")
@@ -254,9 +223,9 @@ def task_owner(c: Context) -> Verdict:
 @guard
 def task_owner_expired_or_operator(c: Context) -> Verdict:
     """Reads the claim and the time; refuses unless the owner or an operator signs, or the claim has expired."""
-    task = _task(c, c.inputs.task)
+    task = _find_task(c, c.inputs.task)
     if task is None:
-        return refused(_unknown(c.inputs.task))
+        return refused(_describe_unknown_task(c.inputs.task))
     if task.state != "CLAIMED":
         return refused(f"task {c.inputs.task} is {task.state}; only a claimed task can be released")
     if task.owner == c.principal:
@@ -265,46 +234,18 @@ def task_owner_expired_or_operator(c: Context) -> Verdict:
         return passed("an operator frees it")
     if is_revoked(c, task.owner):
         return passed(f"its owner {task.owner} was revoked")
-    if _is_past(c, task.expires_beat, task.expires_ms):
+    if _is_deadline_past(c, task.expires_beat, task.expires_ms):
         return passed("its claim ran out")
-    until = _limit(task.expires_beat, task.expires_ms) or "its owner or an operator releases it"
+    until = _describe_deadline(task.expires_beat, task.expires_ms) or "its owner or an operator releases it"
     return refused(f"{task.owner} has claimed task {c.inputs.task} until {until}")
-
-
-@effect
-def claim_task(c: Context) -> Mapping[str, Any]:
-    """Record the claim. It lasts as long as the plan allows."""
-    plan = c.regions.execution.plan
-    assert plan is not None, "pins_hold saw it"
-    changes = {
-        "state": "CLAIMED",
-        "owner": c.principal,
-        "expires_beat": _after(windows.beat_index(c.registry), plan.claim_beats),
-        "expires_ms": _after(c.now_ms, plan.claim_ms),
-    }
-    return {"execution": _with_task(_in_window(c), c.inputs.task, changes)}
-
-
-@effect
-def complete_task(c: Context) -> Mapping[str, Any]:
-    """Record that the task is done, with its evidence."""
-    changes = {"state": "DONE", "evidence": c.inputs.evidence, "expires_beat": 0, "expires_ms": 0}
-    return {"execution": _with_task(_in_window(c), c.inputs.task, changes)}
-
-
-@effect
-def release_task(c: Context) -> Mapping[str, Any]:
-    """Open the task again. The number of releases distinguishes a later claim from a repeated one."""
-    held = c.regions.execution
-    return {"execution": _with_task(held, c.inputs.task, _reopened(held.tasks[c.inputs.task]))}
 
 
 @guard
 def task_owned_last(c: Context) -> Verdict:
     """Reads the task; refuses unless it is open, and the claim that was released last was that of this member."""
-    name, task = c.inputs.task, _task(c, c.inputs.task)
+    name, task = c.inputs.task, _find_task(c, c.inputs.task)
     if task is None:
-        return refused(_unknown(name))
+        return refused(_describe_unknown_task(name))
     if task.state != "OPEN" or task.last_owner != c.principal:
         return refused(f"task {name} is {task.state}; a late result counts only if it is open and you claimed it last")
     return passed(f"{c.principal} claimed task {name} last")
@@ -313,16 +254,16 @@ def task_owned_last(c: Context) -> Verdict:
 @effect
 def claim_task_v2(c: Context) -> Mapping[str, Any]:
     """Record the claim. It lasts as long as the plan allows. A late result of the previous owner no longer counts."""
-    claimed = claim_task(c)
-    return _amended(c, claimed, last_owner=UNSET) if c.regions.execution.tasks[c.inputs.task].last_owner else claimed
-
-
-@effect
-def complete_task_v2(c: Context) -> Mapping[str, Any]:
-    """Record that the task is done, with its evidence and the text of its result."""
-    done = {"state": "DONE", "owner": c.principal, "last_owner": UNSET, "expires_beat": 0, "expires_ms": 0}
-    result = {"evidence": c.inputs.evidence, "result": c.inputs.result or UNSET}
-    return {"execution": _with_task(_in_window(c), c.inputs.task, {**done, **result})}
+    plan = c.regions.execution.plan
+    assert plan is not None, "pins_hold has seen it"
+    changes = {
+        "state": "CLAIMED",
+        "owner": c.principal,
+        "last_owner": UNSET,
+        "expires_beat": _compute_deadline(windows.beat_index(c.registry), plan.claim_beats),
+        "expires_ms": _compute_deadline(c.now_ms, plan.claim_ms),
+    }
+    return {"execution": _change_task(_enter_window(c), c.inputs.task, changes)}
 
 
 @effect
@@ -331,17 +272,15 @@ def complete_task_v3(c: Context) -> Mapping[str, Any]:
     no result are removed."""
     done = {"state": "DONE", "owner": c.principal, "last_owner": UNSET, "expires_beat": 0, "expires_ms": 0}
     result = {"evidence": c.inputs.evidence, "result": c.inputs.result or UNSET, "verdicts": {}}
-    return {"execution": _with_task(c.regions.execution, c.inputs.task, {**done, **result})}
+    return {"execution": _change_task(c.regions.execution, c.inputs.task, {**done, **result})}
 
 
 @effect
 def release_task_v2(c: Context) -> Mapping[str, Any]:
     """Open the task again, and remember its owner, whose late result may still count."""
-    return _amended(c, release_task(c), last_owner=c.regions.execution.tasks[c.inputs.task].owner)
-
-
-def _amended(c: Context, changed: Mapping[str, Any], **changes: Any) -> Mapping[str, Any]:
-    return {"execution": _with_task(changed["execution"], c.inputs.task, changes)}
+    execution, name = c.regions.execution, c.inputs.task
+    task = execution.tasks[name]
+    return {"execution": _change_task(execution, name, {**_list_reopening_changes(task), "last_owner": task.owner})}
 
 
 # --- review -----------------------------------------------------------------------------------------------------------
@@ -355,9 +294,9 @@ def tasks_done_or_deadline(c: Context) -> Verdict:
     if not undone:
         return passed(f"all {len(held.tasks)} tasks are done")
     beat, ms = (held.plan.deadline_beat, held.plan.deadline_ms) if held.plan else (0, 0)
-    if _is_past(c, beat, ms):
+    if _is_deadline_past(c, beat, ms):
         return passed(f"the plan's time is over; {len(undone)} tasks are not done")
-    until = _limit(beat, ms)
+    until = _describe_deadline(beat, ms)
     or_wait = f", or wait for the plan's deadline at {until}" if until else ""
     return refused(f"{len(undone)} of {len(held.tasks)} tasks are not done: finish {undone[0]} and the rest{or_wait}")
 
@@ -367,117 +306,34 @@ def tasks_named(c: Context) -> Verdict:
     """Reads the tasks; refuses a verdict on an unknown task, and approval of one that is not done."""
     faults = []
     for name in c.inputs.tasks:
-        task = _task(c, name)
+        task = _find_task(c, name)
         if task is None:
-            faults.append(_unknown(name))
+            faults.append(_describe_unknown_task(name))
         elif c.inputs.verdict == APPROVE and task.state != "DONE":
             faults.append(f"task {name} is {task.state}; only a finished task can be approved")
     return refused(*faults) if faults else passed(f"{len(c.inputs.tasks)} tasks of the plan are named")
 
 
 @guard
-def reviewer(c: Context) -> Verdict:
-    """Reads the members and the signer; refuses unless a member signs, or an operator in a council of one."""
-    seats = _seats(c)
-    if c.principal in seats:
-        return passed(f"{c.principal} is seated as {seats[c.principal]}")
-    if len(seats) == 1 and signed_by_operator(c):
-        return passed("the council has one seat, so an operator reviews")
-    return refused(f"{c.principal} is not a member of the council, so it cannot review")
-
-
-@guard
-def reviewer_v2(c: Context) -> Verdict:
-    """Reads the members whose keys are not revoked; refuses unless one of them signs. If at most one is left, an
-    operator may sign too."""
-    return reviewer(_without_revoked(c))
-
-
-@guard
 def not_own_work(c: Context) -> Verdict:
     """Reads the owners of the named tasks; refuses a verdict on the signer's own task."""
-    named = ((name, _task(c, name)) for name in c.inputs.tasks)
+    named = ((name, _find_task(c, name)) for name in c.inputs.tasks)
     own = [name for name, task in named if task is not None and task.owner == c.principal]
     if own:
         return refused(f"{c.principal} cannot review its own task {own[0]}; another member must")
     return passed("none of the tasks is the reviewer's own work")
 
 
-@guard
-def rejections_threshold(c: Context) -> Verdict:
-    """Reads the verdicts, the members, the setting approval_threshold; refuses unless a task has enough rejections."""
-    jury, tasks = Jury(c), c.regions.execution.tasks
-    rejected = jury.decided(REJECT)
-    if not rejected:
-        most = max(sorted(tasks), key=lambda name: jury.count(tasks[name], REJECT))
-        return refused(f"no task is rejected yet: {jury.tally(most, REJECT)}")
-    return passed(f"rejected are {', '.join(rejected[:8])}{' and others' if len(rejected) > 8 else ''}")
-
-
-@guard
-def approvals_threshold(c: Context) -> Verdict:
-    """Reads the verdicts, the members, the setting approval_threshold; refuses unless every task has its approvals."""
-    jury, tasks = Jury(c), c.regions.execution.tasks
-    short = sorted(set(tasks) - set(jury.decided(APPROVE)))
-    if short:
-        return refused(f"{len(short)} of {len(tasks)} tasks need more approvals: {jury.tally(short[0], APPROVE)}")
-    return passed(f"each of {len(tasks)} tasks has the approvals it needs")
-
-
-@guard
-def rejections_threshold_v2(c: Context) -> Verdict:
-    """Reads the verdicts of members whose keys are not revoked, and the setting approval_threshold; refuses unless a
-    task has enough rejections."""
-    return rejections_threshold(_without_revoked(c))
-
-
-@guard
-def approvals_threshold_v2(c: Context) -> Verdict:
-    """Reads the verdicts of members whose keys are not revoked, and the setting approval_threshold; refuses unless
-    every task has enough approvals."""
-    return approvals_threshold(_without_revoked(c))
-
-
 @effect
 def open_review(c: Context) -> Mapping[str, Any]:
     """Record the window of the review."""
-    return {"execution": _in_window(c)}
-
-
-@effect
-def record_approval(c: Context) -> Mapping[str, Any]:
-    """Record the reviewer's latest verdict on each task named."""
-    held, word = _in_window(c), Review(c.inputs.verdict, c.inputs.reason)
-    named = [(name, held.tasks[name]) for name in c.inputs.tasks]
-    changed = [(name, replace(task, verdicts={**task.verdicts, c.principal: word})) for name, task in named]
-    return {"execution": replace(held, tasks=held.tasks.update(changed))}
-
-
-@effect
-def reopen_rejected(c: Context) -> Mapping[str, Any]:
-    """Open the rejected tasks again, keep the reasons, and remove all verdicts."""
-    held, rejected = _in_window(c), Jury(c).decided(REJECT)
-    changed = []
-    for name, task in held.tasks.items():
-        if name in rejected:
-            reasons = tuple(word.reason for _, word in sorted(task.verdicts.items()) if word.verdict == REJECT)
-            kept = (*task.rejections, *reasons)[-limits.REJECTIONS_KEPT :]
-            changed.append((name, replace(task, verdicts={}, rejections=kept, **_reopened(task))))
-        elif task.verdicts:
-            changed.append((name, replace(task, verdicts={})))
-    return {"execution": replace(held, tasks=held.tasks.update(changed))}
-
-
-@effect
-def reopen_rejected_v2(c: Context) -> Mapping[str, Any]:
-    """Open the rejected tasks again, keep the reasons, and remove all verdicts. A revoked member has no seat."""
-    return reopen_rejected(_without_revoked(c))
+    return {"execution": _enter_window(c)}
 
 
 @effect
 def accept_work(c: Context) -> Mapping[str, Any]:
     """Record the beat at which the work was accepted."""
-    return {"execution": _in_window(c)}
+    return {"execution": _enter_window(c)}
 
 
 @guard
@@ -485,7 +341,7 @@ def reviewer_v3(c: Context) -> Verdict:
     """Reads the members whose keys are not revoked; refuses unless one of them or an operator signs."""
     if signed_by_operator(c):
         return passed("an operator judges, whose verdict decides alone")
-    role = _review(c).seats.get(c.principal)
+    role = _get_review(c).seats.get(c.principal)
     if role is None:
         return refused(f"{c.principal} is not a member of the council, so it cannot review")
     return passed(f"{c.principal} is seated as {role}")
@@ -495,7 +351,7 @@ def reviewer_v3(c: Context) -> Verdict:
 def rejections_threshold_v3(c: Context) -> Verdict:
     """Reads the verdicts and the settings approval_threshold and council_review; refuses unless an operator or enough
     members have rejected a task. If reviews are optional, an unfinished task counts as rejected."""
-    review, tasks = _review(c), c.regions.execution.tasks
+    review, tasks = _get_review(c), c.regions.execution.tasks
     rejected = sorted(name for name, task in tasks.entries() if review.is_rejected(task))
     if not rejected:
         closest = max(tasks, key=lambda name: review.count(tasks[name], REJECT))
@@ -507,7 +363,7 @@ def rejections_threshold_v3(c: Context) -> Verdict:
 def approvals_threshold_v3(c: Context) -> Verdict:
     """Reads the verdicts and the settings approval_threshold and council_review; refuses unless an operator or enough
     members have approved each task. If reviews are optional, a finished task that nobody has rejected passes too."""
-    review, tasks = _review(c), c.regions.execution.tasks
+    review, tasks = _get_review(c), c.regions.execution.tasks
     lacking = [name for name, task in tasks.entries() if not review.is_approved(task)]
     if lacking:
         first = min(lacking)
@@ -522,8 +378,8 @@ def approvals_threshold_v3(c: Context) -> Verdict:
 @effect
 def record_approval_v2(c: Context) -> Mapping[str, Any]:
     """Record the reviewer's latest verdict on each named task. An operator's verdict replaces that of any operator."""
-    execution, is_operator = _in_window(c), signed_by_operator(c)
-    verdict, seats = Review(c.inputs.verdict, c.inputs.reason, by_operator=is_operator or UNSET), _seats(c)
+    execution, is_operator = _enter_window(c), signed_by_operator(c)
+    verdict, seats = Review(c.inputs.verdict, c.inputs.reason, by_operator=is_operator or UNSET), _get_seats(c)
     changed = []
     for name in c.inputs.tasks:
         task = execution.tasks[name]
@@ -540,14 +396,16 @@ def record_approval_v2(c: Context) -> Mapping[str, Any]:
 def reopen_rejected_v3(c: Context) -> Mapping[str, Any]:
     """Open the rejected tasks again, and keep the reasons. If such a task was still claimed, its result counts as a
     late one. The other tasks keep an operator's approval, and lose the members' verdicts."""
-    execution, review = _in_window(c), _review(c)
+    execution, review = _enter_window(c), _get_review(c)
     changed = []
     for name, task in execution.tasks.entries():
         if review.is_rejected(task):
             reasons = tuple(each.reason for _, each in sorted(task.verdicts.items()) if each.verdict == REJECT)
             rejections = (*task.rejections, *reasons)[-limits.REJECTIONS_KEPT :]
             last_owner = task.owner if task.state == "CLAIMED" else task.last_owner
-            reopened = replace(task, verdicts={}, rejections=rejections, last_owner=last_owner, **_reopened(task))
+            reopened = replace(
+                task, verdicts={}, rejections=rejections, last_owner=last_owner, **_list_reopening_changes(task)
+            )
             changed.append((name, reopened))
         elif task.verdicts:
             kept = {principal: each for principal, each in task.verdicts.items() if each.by_operator}
@@ -555,53 +413,8 @@ def reopen_rejected_v3(c: Context) -> Mapping[str, Any]:
     return {"execution": replace(execution, tasks=execution.tasks.update(changed))}
 
 
-def _review(c: Context) -> CouncilReview:
+def _get_review(c: Context) -> CouncilReview:
     return CouncilReview(c.project, c.regions, c.registry)
-
-
-class Jury:
-    """Counts the verdicts on each task, and says who may give them.
-
-    All members except the owner may judge a task. In a council of one, operators judge instead, and one verdict
-    decides. Verdicts of revoked identities do not count.
-    """
-
-    def __init__(self, c: Context) -> None:
-        self._c = c
-        self._seats = _seats(c)
-        self._wanted: int = c.registry.setting("approval_threshold")
-        self._tasks = c.regions.execution.tasks
-        self._may_judge: dict[str, bool] = {}
-
-    def decided(self, verdict: str) -> list[str]:
-        """The tasks with enough verdicts of this kind, sorted."""
-        return [name for name, task in sorted(self._tasks.items()) if self.count(task, verdict) >= self.needed(task)]
-
-    def needed(self, task: Task) -> int:
-        """The number of verdicts that decide a task: the setting, else a majority of its judges. At least one, at most
-        all."""
-        judges = max(1, len(self._seats) - (task.owner in self._seats))
-        return min(self._wanted or quorum.majority(judges), judges)
-
-    def count(self, task: Task, verdict: str) -> int:
-        """The number of valid verdicts of this kind."""
-        return sum(
-            1
-            for principal, word in task.verdicts.items()
-            if word.verdict == verdict and principal != task.owner and self._judges(principal)
-        )
-
-    def tally(self, name: str, verdict: str) -> str:
-        """How many of the needed verdicts a task has, as text."""
-        task = self._tasks[name]
-        what = "approvals" if verdict == APPROVE else "rejections"
-        return f"task {name} has {self.count(task, verdict)} of the {self.needed(task)} {what} it needs"
-
-    def _judges(self, principal: str) -> bool:
-        if principal not in self._may_judge:
-            seated = principal in self._seats or (len(self._seats) == 1 and has_role(self._c, principal, "operator"))
-            self._may_judge[principal] = seated and not is_revoked(self._c, principal)
-        return self._may_judge[principal]
 
 
 # --- reverb -----------------------------------------------------------------------------------------------------------
@@ -614,7 +427,7 @@ def artifact_hashes(c: Context) -> Verdict:
     if held.plan is None or c.inputs.plan_hash != held.plan.plan_hash:
         locked = held.plan.plan_hash if held.plan else "(none)"
         return refused(f"the artifacts belong to plan {c.inputs.plan_hash}, but the locked plan is {locked}")
-    earlier = [each.artifacts for each in held.submissions if _is_of(each, held)]
+    earlier = [each.artifacts for each in held.submissions if _is_of_this_cycle(each, held)]
     new = [artifact for artifact in c.inputs.artifacts if not any(artifact in artifacts for artifacts in earlier)]
     if not new:
         return refused("all of these artifacts were already submitted in this window")
@@ -631,18 +444,9 @@ def new_window(c: Context) -> Verdict:
 @effect
 def record_submission(c: Context) -> Mapping[str, Any]:
     """Record the artifacts, the plan and the window of the submission."""
-    held = _in_window(c)
+    held = _enter_window(c)
     submitted = Submission(c.inputs.plan_hash, held.active_window_id, c.inputs.artifacts, c.principal)
     return {"execution": replace(held, submissions=(*held.submissions, submitted)[-limits.SUBMISSIONS_KEPT :])}
-
-
-@effect
-def next_window(c: Context) -> Mapping[str, Any]:
-    """Remove the finished plan. The active window stays until work begins in another."""
-    held = c.regions.execution
-    done = () if held.plan is None else (held.plan.plan_hash,)
-    history = (*held.history, *done)[-limits.HISTORY_KEPT :]
-    return {"execution": replace(held, plan=None, tasks=MerkleMap(), history=history)}
 
 
 @effect
@@ -652,22 +456,23 @@ def next_window_v2(c: Context) -> Mapping[str, Any]:
     assert execution.plan is not None, "REVERB has a plan"
     history = (*execution.history, execution.plan.plan_hash)[-limits.HISTORY_KEPT :]
     ended = replace(execution, plan=None, tasks=MerkleMap(), history=history)
-    return {"execution": ended, "results": _with_finished_tasks(c, delivered=True)}
+    return {"execution": ended, "results": _add_finished_tasks(c, delivered=True)}
 
 
 # --- shared -----------------------------------------------------------------------------------------------------------
 
 
-def _in_window(c: Context) -> Execution:
-    """Execution with the named window as the active one. The guard window_open has checked it."""
+def _enter_window(c: Context) -> Execution:
+    """Return the execution with the step's window as the active one. The guard window_open has checked that window."""
     return replace(c.regions.execution, active_window_id=c.window_id, beat_index=windows.beat_index(c.registry))
 
 
-def _with_task(held: Execution, name: str, changes: Mapping[str, Any]) -> Execution:
+def _change_task(held: Execution, name: str, changes: Mapping[str, Any]) -> Execution:
     return replace(held, tasks=held.tasks.set(name, replace(held.tasks[name], **changes)))
 
 
-def _reopened(task: Task) -> dict[str, Any]:
+def _list_reopening_changes(task: Task) -> dict[str, Any]:
+    """Return the changes that open a task again. The number of releases tells a later claim from a repeated one."""
     return {
         "state": "OPEN",
         "owner": "",
@@ -678,42 +483,35 @@ def _reopened(task: Task) -> dict[str, Any]:
     }
 
 
-def _task(c: Context, name: str) -> Task | None:
+def _find_task(c: Context, name: str) -> Task | None:
     return c.regions.execution.tasks.get(name)
 
 
-def _unknown(name: str) -> str:
+def _describe_unknown_task(name: str) -> str:
     return f"the plan has no task {name}"
 
 
-def _is_of(submission: Submission, held: Execution) -> bool:
+def _is_of_this_cycle(submission: Submission, held: Execution) -> bool:
+    """Say whether the submission was made under the present plan and in the active window."""
     plan_hash = held.plan.plan_hash if held.plan else ""
     return submission.plan_hash == plan_hash and submission.window_id == held.active_window_id
 
 
-def _seats(c: Context) -> dict[str, str]:
-    """{principal: role} of the seated members."""
+def _get_seats(c: Context) -> dict[str, str]:
+    """Return the role of each member, by its principal."""
     return {member.principal: member.role for member in c.regions.council.members}
 
 
-def _without_revoked(c: Context) -> Context:
-    """The project as if revoked members had no seat. One seat always stays, so that an operator can judge."""
-    council = c.regions.council
-    valid = tuple(member for member in council.members if not is_revoked(c, member.principal))
-    council = replace(council, members=valid or council.members[:1])
-    return c._replace(regions=replace(c.regions, council=council))
-
-
-def _after(start: int, span: int) -> int:
-    """``start`` plus ``span``, or 0 (no limit) if ``span`` is 0."""
+def _compute_deadline(start: int, span: int) -> int:
+    """Return ``start`` plus ``span``. If ``span`` is 0, return 0, which means no limit."""
     return min(start + span, limits.INTEGER_MAX) if span else 0
 
 
-def _is_past(c: Context, beat: int, ms: int) -> bool:
+def _is_deadline_past(c: Context, beat: int, ms: int) -> bool:
     return (0 < beat <= windows.beat_index(c.registry)) or (0 < ms <= c.now_ms)
 
 
-def _limit(beat: int, ms: int) -> str:
+def _describe_deadline(beat: int, ms: int) -> str:
     bounds = [f"beat {beat}"] if beat else []
     bounds += [time_text(min(ms, limits.HLC_MS_MAX))] if ms else []
     return " or ".join(bounds)

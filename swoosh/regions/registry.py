@@ -1,4 +1,4 @@
-"""Commands on ``@cluster``: an admin's changes for all projects, each at one log position (Brief §9, §13).
+"""Makes an admin's changes to ``@cluster``, which apply to all projects from one log index on (Brief §9, §13).
 
 They are ordinary proposals: signed, ordered, idempotent and recorded. Their effects change only the regions of
 ``@cluster``. They affect projects because the guards of a project read the registry.
@@ -17,7 +17,7 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.errors import Malformed
 from swoosh.facts import KINDS
 from swoosh.inputs import Address, Count, Inputs, OptionalText, Principal, Word, check_distinct, check_hashes
-from swoosh.state import ADDED_REGIONS, ClusterMember, ClusterRegions, Flag, Identity, ProjectRegions
+from swoosh.state import ADDED_REGIONS, ClusterRegions, Flag, Identity, ProjectRegions
 
 _REGIONS = tuple(name for name in ProjectRegions.__struct_fields__ if name not in ("epoch", "hlc_last", *ADDED_REGIONS))
 ROLES = (
@@ -33,7 +33,7 @@ FLAGS = {
     "bypass": ("on", "off"),
 }
 CLOCKS = "clocks"
-"""Where CLOCK_ACCEPTED is recorded among the flags."""
+"""CLOCK_ACCEPTED is recorded among the flags, under this name."""
 
 
 # --- identities -------------------------------------------------------------------------------------------------------
@@ -41,7 +41,7 @@ CLOCKS = "clocks"
 
 @inputs
 class NewIdentity(Inputs, frozen=True):
-    """A public key, its name, and its roles. An empty ``projects`` means all projects."""
+    """Gives a public key, its name, and its roles. An empty ``projects`` means all projects."""
 
     principal: Principal
     name: Word
@@ -57,7 +57,7 @@ class NewIdentity(Inputs, frozen=True):
 
 @inputs
 class IdentityName(Inputs, frozen=True):
-    """An identity by its principal."""
+    """Names an identity by its principal."""
 
     principal: Principal
     reason: OptionalText = ""
@@ -97,7 +97,7 @@ def admin_remains(c: Context) -> Verdict:
     """Reads the identities; refuses to leave the cluster without an admin."""
     entries, name = _cluster(c).identities.entries, principal.normalise(c.inputs.principal)
     held = entries.get(name)
-    keeps = isinstance(c.inputs, NewIdentity) and _is_admin(_identity(c.inputs))
+    keeps = isinstance(c.inputs, NewIdentity) and _is_admin(_make_identity(c.inputs))
     if held is None or not _is_admin(held) or keeps:
         return passed("the number of admins does not fall")
     if not any(_is_admin(identity) for other, identity in entries.items() if other != name):
@@ -109,23 +109,16 @@ def admin_remains(c: Context) -> Verdict:
 def add_identity(c: Context) -> Mapping[str, Any]:
     """Register the key. If it is registered already, replace its name, roles and projects."""
     held = _cluster(c).identities
-    entries = held.entries.set(principal.normalise(c.inputs.principal), _identity(c.inputs))
+    entries = held.entries.set(principal.normalise(c.inputs.principal), _make_identity(c.inputs))
     return {"identities": replace(held, entries=entries)}
 
 
-@effect
-def revoke_identity(c: Context) -> Mapping[str, Any]:
-    """Mark the key as revoked. It stays in the registry, so that its earlier signatures can still be attributed."""
-    held, name = _cluster(c).identities, principal.normalise(c.inputs.principal)
-    return {"identities": replace(held, entries=held.entries.set(name, replace(held.entries[name], revoked=True)))}
-
-
-def _identity(sent: NewIdentity) -> Identity:
+def _make_identity(sent: NewIdentity) -> Identity:
     return Identity(sent.name, tuple(sorted(sent.roles)), tuple(sorted(sent.projects)))
 
 
 def _is_admin(identity: Identity) -> bool:
-    """Whether this is an admin that may act on ``@cluster``."""
+    """Say whether this is an admin that may act on ``@cluster``."""
     reaches = not identity.projects or proposal.CLUSTER in identity.projects
     return "admin" in identity.roles and reaches and not identity.revoked
 
@@ -135,7 +128,7 @@ def _is_admin(identity: Identity) -> bool:
 
 @inputs
 class FlagValue(Inputs, frozen=True):
-    """A flag and its new value; ``expires_ms`` in milliseconds since 1970, 0 for never."""
+    """Gives a flag its new value. It ends at ``expires_ms``, in milliseconds since 1970, or never if that is 0."""
 
     name: Word
     value: Word
@@ -144,7 +137,7 @@ class FlagValue(Inputs, frozen=True):
 
 @inputs
 class SettingValue(Inputs, frozen=True):
-    """A setting and its new value (docs/reference/settings.md)."""
+    """Gives a setting its new value (docs/reference/settings.md)."""
 
     name: Word
     value: Any
@@ -169,7 +162,7 @@ def flag_sound(c: Context) -> Verdict:
 
 @inputs
 class ClockAcceptance(Inputs, frozen=True):
-    """When the log's time and real time meet, in milliseconds since 1970."""
+    """Says when the log's time and real time meet, in milliseconds since 1970."""
 
     until_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
 
@@ -230,7 +223,7 @@ def set_setting(c: Context) -> Mapping[str, Any]:
 
 @inputs
 class Rejoin(Inputs, frozen=True):
-    """A node, and the incarnation of its new store."""
+    """Names a node, and the incarnation of its new store."""
 
     node: Word
     incarnation: Word
@@ -238,7 +231,7 @@ class Rejoin(Inputs, frozen=True):
 
 @inputs
 class Activation(Inputs, frozen=True):
-    """The new chart, and the nodes that reported to have it."""
+    """Names the new statechart, and the nodes that have reported that they have it."""
 
     chart_hash: str
     version: Word
@@ -249,26 +242,19 @@ class Activation(Inputs, frozen=True):
 
 
 @inputs
-class Horizon(Inputs, frozen=True):
+class Pruning(Inputs, frozen=True):
     """Removes the idempotency keys that a project applied before the log index ``before_index``."""
 
     project: str
-    before_index: Count
+    before_index: Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]  # each restore skips a billion indexes
 
     def __post_init__(self) -> None:
         _check_project(self.project)
 
 
 @inputs
-class Pruning(Horizon, frozen=True):
-    """Removes the idempotency keys that a project applied before the log index ``before_index``."""
-
-    before_index: Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]  # each restore skips a billion indexes
-
-
-@inputs
 class StopSign(Inputs, frozen=True):
-    """The stop sign, its value, and where it was measured."""
+    """Names the stop sign, its value, and where it was measured."""
 
     sign: Word
     value: Word
@@ -276,7 +262,7 @@ class StopSign(Inputs, frozen=True):
 
 
 class StopLimit(Inputs, frozen=True):
-    """What is measured, and the highest value that does not halt the rollout."""
+    """Says what is measured, and gives the highest value that does not halt the rollout."""
 
     source: Word
     limit: Count
@@ -284,7 +270,7 @@ class StopLimit(Inputs, frozen=True):
 
 @inputs
 class RolloutPlan(Inputs, frozen=True):
-    """When a part may be switched to SWOOSH, and what halts the rollout.
+    """Says when a part may be switched to SWOOSH, and what halts the rollout.
 
     Each plan needs a higher ``number`` than the one before. ``stop`` names the stop signs.
     """
@@ -337,14 +323,6 @@ def horizon_sound(c: Context) -> Verdict:
     if project not in horizons and len(horizons) >= limits.HORIZONS_MAX:
         return refused(f"{len(horizons)} projects have forgotten keys, which is the limit")
     return passed(f"the horizon of {project} moves from {held} to {c.inputs.before_index}")
-
-
-@effect
-def rejoin_member(c: Context) -> Mapping[str, Any]:
-    """Record the incarnation that peers accept from now on."""
-    held, node = _cluster(c).members, c.inputs.node
-    member = ClusterMember(c.inputs.incarnation, held.nodes[node].rejoined + 1)
-    return {"members": replace(held, nodes={**held.nodes, node: member})}
 
 
 @effect

@@ -20,7 +20,7 @@ from swoosh.inputs import Inputs, check_distinct
 
 @inputs
 class OldResults(Inputs, frozen=True):
-    """The finished tasks of a council to remove. ``archived`` says that the archive has them as they are now."""
+    """Lists a council's finished tasks to remove. ``archived`` says that the archive has them as they are now."""
 
     tasks: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.REMOVED_TASKS_MAX)]
     archived: bool = False

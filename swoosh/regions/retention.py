@@ -1,4 +1,4 @@
-"""Retention and erasure: the steps by which records leave the nodes.
+"""Removes records from the nodes, after their retention period or when their project is erased.
 
 Guards see neither records nor the archive nor the sinks. The leader reads those, and signs what it has found. The
 guards hold it to the policy: a removal is small, old enough, and archived if the policy wants that.
@@ -26,8 +26,8 @@ Number = Annotated[int, Meta(ge=1, le=limits.INTEGER_MAX)]
 
 @inputs
 class Period(Inputs, frozen=True):
-    """For how long records stay; 0 is for ever. With ``archive``, they leave only after they are archived. A period
-    under a day needs ``allow_short``."""
+    """Says for how long records stay, where 0 is for ever. With ``archive``, they leave only after they are archived. A
+    period under a day needs ``allow_short``."""
 
     period_ms: Annotated[int, Meta(ge=0, le=limits.RETENTION_MS_MAX)] = 0
     archive: bool = False
@@ -36,7 +36,8 @@ class Period(Inputs, frozen=True):
 
 @inputs
 class ProjectPeriod(Period, frozen=True):
-    """For how long a project's records stay; see ``Period``. With ``follow_cluster``, the cluster's period applies."""
+    """Says for how long a project's records stay, as ``Period`` does. With ``follow_cluster``, the cluster's period
+    applies."""
 
     follow_cluster: bool = False
 
@@ -80,8 +81,8 @@ def set_cluster_retention(c: Context) -> Mapping[str, Any]:
 
 @inputs
 class LastRemoved(Inputs, frozen=True):
-    """The last record to remove, and the ends of the project's chains after it. ``archived`` says that the archive
-    has all records up to it."""
+    """Names the last record to remove, and the ends of the project's chains after it. ``archived`` says that the
+    archive has all records up to it."""
 
     seq: Number
     index: Number

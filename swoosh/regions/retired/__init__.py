@@ -11,7 +11,11 @@ from swoosh.regions.retired import (  # noqa: F401
     board_until_4,
     board_until_5,
     control_until_2,
+    council_until_6,
+    environment_until_3,
+    execution_until_6,
     ingestion_until_2,
     lifecycle_until_5,
     policy_until_3,
+    registry_until_5,
 )
