@@ -22,7 +22,7 @@ def elected_council_below_quorum(c: Context) -> Verdict:
     or if the cluster formed the council without an election."""
     if c.regions.council.formation is not None:
         return refused("the cluster formed this council from whoever was there; its work waits until somebody is")
-    seated, present = len(c.regions.council.members), _presence_facts(c)
+    seated, present = len(c.regions.council.members), _list_presence_facts(c)
     if seated == 0:
         return refused("the project has no council yet, so it cannot lose its quorum")
     if len(present) >= quorum.majority(seated):
@@ -36,7 +36,7 @@ def quorate_or_formed(c: Context) -> Verdict:
     the council without an election."""
     if c.regions.council.formation is not None:
         return passed("the cluster formed this council, which needs no majority to go on")
-    seated, present = len(c.regions.council.members), _presence_facts(c)
+    seated, present = len(c.regions.council.members), _list_presence_facts(c)
     if seated == 0:
         return refused("the project has no council; elect one first")
     if len(present) < quorum.majority(seated):
@@ -62,7 +62,7 @@ def record_pause(c: Context) -> Mapping[str, Any]:
     return {"pause": replace(c.regions.pause, reason=c.inputs.reason, by=c.signer, since_hlc=c.hlc)}
 
 
-def _presence_facts(c: Context) -> tuple[str, ...]:
+def _list_presence_facts(c: Context) -> tuple[str, ...]:
     """Return the digest of a fresh fact for each member that is present and not revoked."""
     found = [
         c.fresh("agent", each.principal) for each in c.regions.council.members if not is_revoked(c, each.principal)
@@ -71,4 +71,4 @@ def _presence_facts(c: Context) -> tuple[str, ...]:
 
 
 def _describe_presence(c: Context) -> str:
-    return f"{len(_presence_facts(c))} of {len(c.regions.council.members)} seated members are present"
+    return f"{len(_list_presence_facts(c))} of {len(c.regions.council.members)} seated members are present"

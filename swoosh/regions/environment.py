@@ -231,7 +231,9 @@ def allocate(c: Context) -> Mapping[str, Any]:
     """Record the planned assets. Nothing is requested yet."""
     held = c.regions.environment
     assets = MerkleMap({asset.name: Asset("ALLOCATED", asset.kind, asset.units) for asset in c.inputs.assets})
-    return _with_changes(c, assets=assets, allocation=held.allocation + 1, environment_hash="", health="", basis="")
+    return _change_environment(
+        c, assets=assets, allocation=held.allocation + 1, environment_hash="", health="", basis=""
+    )
 
 
 @effect
@@ -239,13 +241,13 @@ def saga_step(c: Context) -> Mapping[str, Any]:
     """Move the asset to the step's state. Store the name and log index of a request, or the receipt of an answer."""
     step, assets, sent = _STEPS[c.transition.name], c.regions.environment.assets, c.inputs
     news = {"effect": sent.effect, "index": c.log_index} if step.requests else {"receipt": sent.receipt}
-    return _with_changes(c, assets=assets.set(sent.asset, replace(assets[sent.asset], state=step.target, **news)))
+    return _change_environment(c, assets=assets.set(sent.asset, replace(assets[sent.asset], state=step.target, **news)))
 
 
 @effect
 def record_environment(c: Context) -> Mapping[str, Any]:
     """Record the hash of what was built."""
-    return _with_changes(c, environment_hash=c.inputs.environment_hash)
+    return _change_environment(c, environment_hash=c.inputs.environment_hash)
 
 
 @effect
@@ -254,7 +256,7 @@ def return_to_service(c: Context) -> Mapping[str, Any]:
     gives the environment its hash."""
     built = c.regions.environment.environment_hash or digest("environment", {})
     changes = {"health": "green", "basis": c.inputs.content_hash, "withdrawn_by": UNSET}
-    return _with_changes(c, environment_hash=built, **changes)
+    return _change_environment(c, environment_hash=built, **changes)
 
 
 @effect
@@ -262,13 +264,13 @@ def take_out_of_service(c: Context) -> Mapping[str, Any]:
     """Record why the environment is out of service, and the operator if one signed. It is then healthy for no
     content."""
     operator = c.signer if signed_by_operator(c) else UNSET
-    return _with_changes(c, health=c.inputs.reason, basis="", withdrawn_by=operator)
+    return _change_environment(c, health=c.inputs.reason, basis="", withdrawn_by=operator)
 
 
 @effect
 def remove_environment(c: Context) -> Mapping[str, Any]:
     """Remove all assets, and an operator's withdrawal with them. The reason is kept until the next allocation."""
-    return _with_changes(
+    return _change_environment(
         c, assets=MerkleMap(), environment_hash="", health=c.inputs.reason, basis="", withdrawn_by=UNSET
     )
 
@@ -290,5 +292,5 @@ def _require_asset_states(c: Context, states: tuple[str, ...]) -> Verdict:
     return passed(f"{len(assets)} assets are {' or '.join(states)}")
 
 
-def _with_changes(c: Context, **changes: Any) -> Mapping[str, Any]:
+def _change_environment(c: Context, **changes: Any) -> Mapping[str, Any]:
     return {"environment": replace(c.regions.environment, **changes)}

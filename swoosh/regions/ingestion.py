@@ -76,7 +76,7 @@ def content_hash_matches(c: Context) -> Verdict:
 def previous_version_exists(c: Context) -> Verdict:
     """Reads the versions of the content; refuses if there is no earlier version to return to."""
     ingestion = c.regions.ingestion
-    target = _version_to_return_to(ingestion)
+    target = _find_version_to_return_to(ingestion)
     if target is None:
         lacking = "earlier version" if ingestion.phase == "READY" else "indexed version"
         return refused(f"there is no {lacking} of the content to return to")
@@ -86,19 +86,19 @@ def previous_version_exists(c: Context) -> Verdict:
 @effect
 def resolve_sources(c: Context) -> Mapping[str, Any]:
     """Record the source set, sorted and without duplicates."""
-    return _with_changes(c, source_set=_sorted_distinct(c.inputs.sources), last_error="")
+    return _change_ingestion(c, source_set=_sort_distinct(c.inputs.sources), last_error="")
 
 
 @effect
 def record_candidate(c: Context) -> Mapping[str, Any]:
     """Record the fetched content."""
-    return _with_changes(c, candidate=c.inputs.content_hash, validation={})
+    return _change_ingestion(c, candidate=c.inputs.content_hash, validation={})
 
 
 @effect
 def record_validation(c: Context) -> Mapping[str, Any]:
     """Record the result of each check."""
-    return _with_changes(c, validation=c.inputs.outcomes)
+    return _change_ingestion(c, validation=c.inputs.outcomes)
 
 
 @effect
@@ -106,12 +106,12 @@ def pin_version(c: Context) -> Mapping[str, Any]:
     """Pin the candidate, under a new version number that is never used again."""
     held = c.regions.ingestion
     number = held.latest_version + 1
-    return _with_changes(
+    return _change_ingestion(
         c,
         content_hash=held.candidate,
         content_version=number,
         latest_version=number,
-        previous=(*held.previous, *_pinned_version(held))[-limits.VERSIONS_KEPT :],
+        previous=(*held.previous, *_get_pinned_version(held))[-limits.VERSIONS_KEPT :],
         candidate="",
     )
 
@@ -119,23 +119,23 @@ def pin_version(c: Context) -> Mapping[str, Any]:
 @effect
 def record_failure(c: Context) -> Mapping[str, Any]:
     """Drop the candidate. The pinned version stays."""
-    return _with_changes(c, candidate="", last_error=c.inputs.reason)
+    return _change_ingestion(c, candidate="", last_error=c.inputs.reason)
 
 
 @effect
 def request_reindex(c: Context) -> Mapping[str, Any]:
     """Replace the sources if the inputs name some."""
-    sources = _sorted_distinct(c.inputs.sources) or c.regions.ingestion.source_set
-    return _with_changes(c, source_set=sources, candidate="", validation={}, last_error="")
+    sources = _sort_distinct(c.inputs.sources) or c.regions.ingestion.source_set
+    return _change_ingestion(c, source_set=sources, candidate="", validation={}, last_error="")
 
 
 @effect
 def roll_back_index(c: Context) -> Mapping[str, Any]:
     """Pin the earlier version and drop a candidate."""
     held = c.regions.ingestion
-    target = _version_to_return_to(held)
+    target = _find_version_to_return_to(held)
     assert target is not None, "previous_version_exists saw it"
-    return _with_changes(
+    return _change_ingestion(
         c,
         content_hash=target.content_hash,
         content_version=target.version,
@@ -145,20 +145,20 @@ def roll_back_index(c: Context) -> Mapping[str, Any]:
     )
 
 
-def _version_to_return_to(held: Ingestion) -> Version | None:
+def _find_version_to_return_to(held: Ingestion) -> Version | None:
     """Return the version before the pinned one, or the pinned one itself while a new one is being built."""
-    choices = held.previous if held.phase == "READY" else _pinned_version(held)
+    choices = held.previous if held.phase == "READY" else _get_pinned_version(held)
     return choices[-1] if choices else None
 
 
-def _pinned_version(held: Ingestion) -> tuple[Version, ...]:
+def _get_pinned_version(held: Ingestion) -> tuple[Version, ...]:
     """Return a tuple with the pinned version, or an empty one if there is none."""
     return (Version(held.content_version, held.content_hash),) if held.content_hash else ()
 
 
-def _sorted_distinct(addresses: tuple[str, ...]) -> tuple[str, ...]:
+def _sort_distinct(addresses: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(sorted(set(addresses)))
 
 
-def _with_changes(c: Context, **changes: Any) -> Mapping[str, Any]:
+def _change_ingestion(c: Context, **changes: Any) -> Mapping[str, Any]:
     return {"ingestion": replace(c.regions.ingestion, **changes)}

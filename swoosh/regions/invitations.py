@@ -69,7 +69,7 @@ class AgentKey(Inputs, frozen=True):
 def key_new(c: Context) -> Verdict:
     """Reads the identities; refuses a malformed key, a key that was registered before, and any key once the limit on
     identities is reached."""
-    entries = _identities(c)
+    entries = _get_identities(c)
     if principal.key_of(c.inputs.principal) is None:
         return refused(f"{c.inputs.principal!r} is not a public key; write it as {principal.CANONICAL}<64 hex digits>")
     if held := entries.get(principal.normalise(c.inputs.principal)):
@@ -83,7 +83,7 @@ def key_new(c: Context) -> Verdict:
 def name_free(c: Context) -> Verdict:
     """Reads the identities; refuses a name that is in use. Revoked keys and invitations do not count."""
     name = c.inputs.name
-    if any(held.name == name and not held.revoked and not held.expires_ms for _, held in _identities(c).entries()):
+    if any(held.name == name and not held.revoked and not held.expires_ms for _, held in _get_identities(c).entries()):
         return refused(f"{name} has a key already; choose another name, such as {name}-2, or revoke that key first")
     return passed(f"no key is named {name}")
 
@@ -91,7 +91,7 @@ def name_free(c: Context) -> Verdict:
 @guard
 def invitation_open(c: Context) -> Verdict:
     """Reads the signer's identity and the time; refuses an invitation that was used or has expired."""
-    held = _identities(c).get(c.signer)
+    held = _get_identities(c).get(c.signer)
     if held is None or not held.expires_ms:
         return refused(f"{c.signer} is no invitation")
     if held.used_by:
@@ -105,12 +105,12 @@ def invitation_open(c: Context) -> Verdict:
 @guard
 def agent_fits(c: Context) -> Verdict:
     """Reads the identities; refuses a name that is too long, and a signer that has reached its limit of agents."""
-    held = _identities(c).get(c.signer)
+    held = _get_identities(c).get(c.signer)
     if held is None or not held.registered_by:
         return refused(f"{c.signer} did not join by an invitation")
     if len(delegation.agent_of(held, c.inputs.name).name) > limits.NAME_CHARS_MAX:
         return refused(f"with -{held.name}, the name has more than {limits.NAME_CHARS_MAX} characters; shorten it")
-    count = sum(1 for _ in _keys_registered_by(_identities(c), c.signer))
+    count = sum(1 for _ in _list_keys_registered_by(_get_identities(c), c.signer))
     if count >= limits.INVITED_AGENTS_MAX:
         return refused(f"{held.name} has registered {count} agents, which is the limit; use one of their names again")
     return passed(f"{held.name} has registered {count} agents")
@@ -123,46 +123,46 @@ def issue_invitation(c: Context) -> Mapping[str, Any]:
     new = replace(delegation.invitation(sent.name, sent.roles, sent.project), expires_ms=c.now_ms + sent.valid_ms)
     replaced = {
         key: replace(held, revoked=True)
-        for key, held in _identities(c).entries()
+        for key, held in _get_identities(c).entries()
         if held.name == sent.name and held.expires_ms and not held.used_by and not held.revoked
     }
-    return _with_identities(c, {**replaced, principal.normalise(sent.principal): new})
+    return _store_identities(c, {**replaced, principal.normalise(sent.principal): new})
 
 
 @effect
 def accept_invitation(c: Context) -> Mapping[str, Any]:
     """Register the key with what the invitation gives, and mark the invitation as used."""
-    held, key = _identities(c)[c.signer], principal.normalise(c.inputs.principal)
+    held, key = _get_identities(c)[c.signer], principal.normalise(c.inputs.principal)
     joined = replace(delegation.invited_by(held), registered_by=c.signer)
-    return _with_identities(c, {c.signer: replace(held, used_by=key), key: joined})
+    return _store_identities(c, {c.signer: replace(held, used_by=key), key: joined})
 
 
 @effect
 def register_agent(c: Context) -> Mapping[str, Any]:
     """Register the key as an agent of the signer, in the signer's project."""
-    agent = delegation.agent_of(_identities(c)[c.signer], c.inputs.name)
-    return _with_identities(c, {principal.normalise(c.inputs.principal): replace(agent, registered_by=c.signer)})
+    agent = delegation.agent_of(_get_identities(c)[c.signer], c.inputs.name)
+    return _store_identities(c, {principal.normalise(c.inputs.principal): replace(agent, registered_by=c.signer)})
 
 
 @effect
 def revoke_identity_v2(c: Context) -> Mapping[str, Any]:
     """Mark the key as revoked, and those that it has registered as an invitation or an invited key. All stay in the
     registry, so that their earlier signatures can still be attributed."""
-    entries, keys = _identities(c), [principal.normalise(c.inputs.principal)]
+    entries, keys = _get_identities(c), [principal.normalise(c.inputs.principal)]
     for key in keys:  # the list grows while it is walked
         if key == keys[0] or delegation.REGISTRAR in entries[key].roles:
-            keys += _keys_registered_by(entries, key)
-    return _with_identities(c, {key: replace(entries[key], revoked=True) for key in keys})
+            keys += _list_keys_registered_by(entries, key)
+    return _store_identities(c, {key: replace(entries[key], revoked=True) for key in keys})
 
 
-def _keys_registered_by(entries: MerkleMap[Identity], key: str) -> Iterator[str]:
+def _list_keys_registered_by(entries: MerkleMap[Identity], key: str) -> Iterator[str]:
     return (other for other, held in entries.entries() if held.registered_by == key)
 
 
-def _identities(c: Context) -> MerkleMap[Identity]:
+def _get_identities(c: Context) -> MerkleMap[Identity]:
     return c.registry.cluster.identities.entries
 
 
-def _with_identities(c: Context, changed: Mapping[str, Identity]) -> Mapping[str, Any]:
+def _store_identities(c: Context, changed: Mapping[str, Identity]) -> Mapping[str, Any]:
     held = c.registry.cluster.identities
     return {"identities": replace(held, entries=held.entries.update(changed.items()))}

@@ -25,7 +25,7 @@ _DENIALS = ("denied", "suspended")
 @guard
 def license_active(c: Context) -> Verdict:
     """Reads the license fact; refuses unless it is fresh, says active, and its valid_until is in the future."""
-    fact = _newest_fact(c)
+    fact = _get_license_fact(c)
     if fact is None:
         return refused("the license authority has not answered yet; the leader's GET /health says why, in providers")
     if not is_active(fact, c.now_ms):
@@ -38,7 +38,7 @@ def license_active(c: Context) -> Verdict:
 @guard
 def license_newer(c: Context) -> Verdict:
     """Reads the license fact; refuses if the project already runs under this license."""
-    fact = _newest_fact(c)
+    fact = _get_license_fact(c)
     if fact is None or fact.digest == c.regions.license.fact_digest:
         return refused("this license fact is already in force; wait for a newer one")
     return passed("the license fact is newer than the one in force", facts=(fact.digest,))
@@ -47,7 +47,7 @@ def license_newer(c: Context) -> Verdict:
 @guard
 def license_denied(c: Context) -> Verdict:
     """Reads the license fact; refuses unless it says denied or suspended."""
-    fact = _newest_fact(c)
+    fact = _get_license_fact(c)
     if fact is None:
         return refused("the license authority has not answered yet; only a signed denial can end a project")
     if not _is_denial(fact):
@@ -60,7 +60,7 @@ def license_denied(c: Context) -> Verdict:
 @guard
 def license_unavailable(c: Context) -> Verdict:
     """Reads the license fact; refuses while it is active, and after a denial, which has no grace period."""
-    fact = _newest_fact(c)
+    fact = _get_license_fact(c)
     if fact is None:
         return passed("no license fact is held")
     if is_active(fact, c.now_ms):
@@ -76,7 +76,7 @@ def license_unavailable(c: Context) -> Verdict:
 @guard
 def grace_over_or_denied(c: Context) -> Verdict:
     """Reads the license fact and the time; refuses unless the grace period has ended or the license was denied."""
-    fact, grace = _newest_fact(c), c.regions.license
+    fact, grace = _get_license_fact(c), c.regions.license
     if fact is not None and _is_denial(fact):
         return passed(_describe_for_record(c, fact), facts=(fact.digest,))
     if grace.phase != "GRACE":
@@ -92,7 +92,7 @@ def grace_over_or_denied(c: Context) -> Verdict:
 @effect
 def renew_license(c: Context) -> Mapping[str, Any]:
     """Record the new license fact."""
-    fact = _newest_fact(c)
+    fact = _get_license_fact(c)
     return {"license": replace(c.regions.license, fact_digest=fact.digest if fact else "", grace_until=0)}
 
 
@@ -100,7 +100,7 @@ def renew_license(c: Context) -> Mapping[str, Any]:
 def begin_grace(c: Context) -> Mapping[str, Any]:
     """Start the grace period at the end of the last license, or now if that has passed. The authority may grant
     more."""
-    fact = _newest_fact(c)
+    fact = _get_license_fact(c)
     body = said(fact, facts.License) if fact else None
     ended = max(c.now_ms, body.valid_until if body else 0)
     until = max(ended + c.registry.setting("license_grace_ms"), body.grace_until if body else 0)
@@ -113,7 +113,7 @@ def expire_license(c: Context) -> Mapping[str, Any]:
     return {"license": replace(c.regions.license, fact_digest="", grace_until=0)}
 
 
-def _newest_fact(c: Context) -> Known | None:
+def _get_license_fact(c: Context) -> Known | None:
     return c.registry.fact("license", c.registry.cluster_id)
 
 
@@ -143,7 +143,7 @@ def lapsed(fact: Known | None, now_ms: int, grace_ms: int) -> str | None:
     body = said(fact, facts.License)
     if _is_denial(fact):
         return f"license {body.license_id[:80]} is {body.status}"
-    return f"license {body.license_id[:80]} has ended, and its grace period ended at {_bounded_time_text(until)}"
+    return f"license {body.license_id[:80]} has ended, and its grace period ended at {_format_time(until)}"
 
 
 def _is_denial(fact: Known) -> bool:
@@ -157,7 +157,7 @@ def _describe_for_refusal(c: Context, fact: Known) -> str:
     if _is_denial(fact):
         text = f"the license authority said no: {text}"
     elif body.status == "active":
-        text += f" until {_bounded_time_text(body.valid_until)}"
+        text += f" until {_format_time(body.valid_until)}"
     late_ms = c.now_ms - fact.expires_at
     return f"{text} (this answer is {duration_text(late_ms)} out of date)" if late_ms > 0 else text
 
@@ -166,8 +166,8 @@ def _describe_for_record(c: Context, fact: Known) -> str:
     """Describe the license for a guard that passes. Decision Records store this text, so it must not change."""
     body = said(fact, facts.License)
     stale = f", itself stale for {c.now_ms - fact.expires_at} ms" if fact.expires_at <= c.now_ms else ""
-    return f"license {body.license_id[:80]} is {body.status[:40]} until {_bounded_time_text(body.valid_until)}{stale}"
+    return f"license {body.license_id[:80]} is {body.status[:40]} until {_format_time(body.valid_until)}{stale}"
 
 
-def _bounded_time_text(ms: int) -> str:
+def _format_time(ms: int) -> str:
     return time_text(max(0, min(ms, limits.HLC_MS_MAX)))

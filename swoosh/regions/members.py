@@ -159,7 +159,7 @@ def seal_member_change(c: Context) -> Mapping[str, Any]:
     )
     return {
         "members": members,
-        "identities": replace(identities, entries=identities.entries.update(_identities_changed_by_seal(c, change))),
+        "identities": replace(identities, entries=identities.entries.update(_list_identity_changes(c, change))),
     }
 
 
@@ -169,7 +169,7 @@ def finish_member_change(c: Context) -> Mapping[str, Any]:
     return {"members": replace(_members(c), change=UNSET)}
 
 
-def _identities_changed_by_seal(c: Context, change: MemberChange) -> Iterator[tuple[str, Identity]]:
+def _list_identity_changes(c: Context, change: MemberChange) -> Iterator[tuple[str, Identity]]:
     """Yield the identities that the seal registers or revokes.
 
     A removed node may be dead, and its key may be registered under any name. So every key with the role node is

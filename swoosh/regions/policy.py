@@ -122,7 +122,7 @@ def quarantine(c: Context) -> Mapping[str, Any]:
         for found in c.inputs.findings
     )
     version = c.inputs.policy_version or c.regions.policy.policy_version
-    return _with_changes(c, quarantined=True, rationale=c.inputs.rationale, findings=findings, policy_version=version)
+    return _change_policy(c, quarantined=True, rationale=c.inputs.rationale, findings=findings, policy_version=version)
 
 
 @effect
@@ -130,7 +130,7 @@ def release_findings(c: Context) -> Mapping[str, Any]:
     """Remove the findings, record why, and remember that they were released."""
     policy = c.regions.policy
     released = (*(policy.released or ()), *policy.findings)[-limits.RELEASES_KEPT :]
-    return _with_changes(c, quarantined=False, rationale=c.inputs.reason, findings=(), released=released)
+    return _change_policy(c, quarantined=False, rationale=c.inputs.reason, findings=(), released=released)
 
 
 @effect
@@ -140,7 +140,7 @@ def apply_policy_v2(c: Context) -> Mapping[str, Any]:
     policy, sent, remaining = c.regions.policy, c.inputs, _still_forbidden(c)
     known = (*(policy.allowed or ()), *policy.findings)
     allowed = tuple(each for each in known if each.rule not in sent.quarantines)[-limits.RELEASES_KEPT :]
-    return _with_changes(
+    return _change_policy(
         c,
         quarantined=bool(remaining),
         rationale=policy.rationale if remaining else f"policy {sent.policy_version}: {sent.policy}",
@@ -154,5 +154,5 @@ def _still_forbidden(c: Context) -> tuple[PolicyFinding, ...]:
     return tuple(finding for finding in c.regions.policy.findings if finding.rule in c.inputs.quarantines)
 
 
-def _with_changes(c: Context, **changes: Any) -> Mapping[str, Any]:
+def _change_policy(c: Context, **changes: Any) -> Mapping[str, Any]:
     return {"policy": replace(c.regions.policy, **changes)}

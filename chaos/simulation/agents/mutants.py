@@ -35,7 +35,7 @@ from cluster.agents.runner.worker import Worker
 from swoosh import budgets, catalog
 from swoosh.client.tasks import Seen
 from swoosh.regions.board import attempts, goals, retries, returns, submissions, usage
-from swoosh.regions.board.tasks import with_tasks
+from swoosh.regions.board.tasks import replace_tasks
 from swoosh.state import AttemptOutcome, ProjectUsage, TaskState
 
 
@@ -232,14 +232,14 @@ _submit_past_a_message = _both(_without_guard("messages_read"), _always(Worker, 
 
 def _charge_heartbeats_again() -> None:
     def make(original: Any) -> Any:
-        def with_attempt_ended(c: catalog.Context, *more: Any) -> Any:
+        def end_attempt(c: catalog.Context, *more: Any) -> Any:
             board = original(c, *more)
             task, after = board.entries[c.inputs.task], c._replace(regions=structs.replace(c.regions, tasks=board))
-            return usage.with_usage_added(after, task, budgets.total_of(task.attempts[-1]), c.now_ms)
+            return usage.add_usage(after, task, budgets.total_of(task.attempts[-1]), c.now_ms)
 
-        return with_attempt_ended
+        return end_attempt
 
-    wrap(attempts, "with_attempt_ended", make)
+    wrap(attempts, "end_attempt", make)
 
 
 def _forget_the_day() -> None:
@@ -296,14 +296,14 @@ def _accept_each_plan() -> None:
         task = board.entries[name]
         if submissions.PLAN_HOLD not in (task.holds or ()):
             return {"tasks": board}
-        board = with_tasks(board, [(name, structs.replace(task, state="ACCEPTED"))])
-        return {"tasks": goals.with_plan_added(board, name, task.goal.proposal, c.now_ms, by_operator=False)}
+        board = replace_tasks(board, [(name, structs.replace(task, state="ACCEPTED"))])
+        return {"tasks": goals.add_planned_tasks(board, name, task.goal.proposal, c.now_ms, by_operator=False)}
 
     catalog.EFFECTS["finish_task_with_evidence"] = finish_task
 
 
 def _lose_a_proposed_task() -> None:
-    wrap(goals, "stored_plan", lambda original: lambda drafts: original(drafts[:1]))
+    wrap(goals, "convert_drafts", lambda original: lambda drafts: original(drafts[:1]))
 
 
 def _keep_the_faults_back() -> None:

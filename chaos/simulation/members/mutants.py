@@ -97,7 +97,7 @@ def _skip_keys(revoked: bool) -> None:
     def make(original: Any) -> Any:
         return lambda *given: (each for each in original(*given) if each[1].revoked != revoked)
 
-    wrap(members, "_identities_changed_by_seal", make)
+    wrap(members, "_list_identity_changes", make)
 
 
 MUTANTS = {

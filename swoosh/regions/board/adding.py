@@ -33,7 +33,7 @@ from swoosh.regions.board.fields import (
     Source,
     check_ids,
 )
-from swoosh.regions.board.tasks import with_tasks
+from swoosh.regions.board.tasks import replace_tasks
 from swoosh.state import PRIORITY_NORMAL, BoardTask, Goal, IssueDetails, PlanOrigin, Tasks
 
 
@@ -100,20 +100,20 @@ def tasks_fit_v2(c: Context) -> Verdict:
     """Reads the board; refuses an id that is taken, an unknown dependency, a dependency cycle, and too many unfinished
     tasks."""
     new = c.inputs.tasks
-    faults = describe_clashes(c.regions.tasks, [(task.id, task.after) for task in new])
-    faults += describe_overflow(c, len(new))
-    return refused(*faults) if faults else passed(f"{len(new)} new tasks")
+    problems = describe_clashes(c.regions.tasks, [(task.id, task.after) for task in new])
+    problems += describe_overflow(c, len(new))
+    return refused(*problems) if problems else passed(f"{len(new)} new tasks")
 
 
 def describe_clashes(board: Tasks, new: Sequence[tuple[str, tuple[str, ...]]]) -> list[str]:
     """Say why tasks with these ids and dependencies cannot be added, however much room the board has."""
     graph, counts = dict(new), Counter(name for name, _ in new)
     taken = (name for name in graph if name in board.entries or counts[name] > 1)
-    faults = [f"there already is a task {name}; choose another id" for name in taken]
-    faults += dependencies.describe_unknown(graph, board.entries)
-    if blocked := dependencies.blocked_by_cycles(graph):
-        faults.append(f"tasks wait for each other: {', '.join(blocked)}")
-    return faults
+    problems = [f"there already is a task {name}; choose another id" for name in taken]
+    problems += dependencies.describe_unknown(graph, board.entries)
+    if blocked := dependencies.find_blocked_by_cycles(graph):
+        problems.append(f"tasks wait for each other: {', '.join(blocked)}")
+    return problems
 
 
 def describe_overflow(c: Context, more: int) -> list[str]:
@@ -175,19 +175,19 @@ def acceptance_from_operator(c: Context) -> Verdict:
 def add_tasks_v3(c: Context) -> Mapping[str, Any]:
     """Put the tasks on the board. If an agent adds them, count them and record that agent in each."""
     board = c.regions.tasks
-    new = [(sent.id, _board_task(sent, c.now_ms)) for sent in c.inputs.tasks]
+    new = [(sent.id, _make_task(sent, c.now_ms)) for sent in c.inputs.tasks]
     if _is_signed_by_agent(c):
         new = [(name, replace(task, added_by=c.principal)) for name, task in new]
         board = replace(board, follow_ups=(board.follow_ups or 0) + len(new))
-    return {"tasks": with_new_tasks(board, new, c.now_ms)}
+    return {"tasks": append_tasks(board, new, c.now_ms)}
 
 
-def _board_task(sent: NewTask, now_ms: int) -> BoardTask:
+def _make_task(sent: NewTask, now_ms: int) -> BoardTask:
     return BoardTask(
         title=sent.title,
         text=sent.text,
         after=sent.after,
-        priority=stored_priority(sent.priority),
+        priority=convert_priority(sent.priority),
         labels=sent.labels or UNSET,
         files=sent.files or UNSET,
         source=sent.source,
@@ -200,12 +200,12 @@ def _board_task(sent: NewTask, now_ms: int) -> BoardTask:
     )
 
 
-def stored_priority(priority: int) -> int | UnsetType:
+def convert_priority(priority: int) -> int | UnsetType:
     """Return a priority as a task stores it. The normal one is left out."""
     return UNSET if priority == PRIORITY_NORMAL else priority
 
 
-def with_new_tasks(board: Tasks, new: Iterable[tuple[str, BoardTask]], now_ms: int) -> Tasks:
+def append_tasks(board: Tasks, new: Iterable[tuple[str, BoardTask]], now_ms: int) -> Tasks:
     """Return the board with these tasks added, and numbered in their order."""
     numbered = enumerate(new, len(board.entries) + 1)
-    return with_tasks(board, ((name, replace(task, number=n, since_ms=now_ms)) for n, (name, task) in numbered))
+    return replace_tasks(board, ((name, replace(task, number=n, since_ms=now_ms)) for n, (name, task) in numbered))

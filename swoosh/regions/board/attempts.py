@@ -16,9 +16,9 @@ from swoosh import budgets, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, OptionalText, Word, check_hashes, check_member
 from swoosh.regions.board.fields import Amount, OptionalWord, check_commits
-from swoosh.regions.board.messages import with_messages_read
-from swoosh.regions.board.tasks import authors_with_owner, named_task, no_such_task, with_named_task
-from swoosh.regions.board.usage import UsageReport, with_usage_added
+from swoosh.regions.board.messages import mark_messages_read
+from swoosh.regions.board.tasks import get_named_task, list_authors, refuse_unknown_task, replace_named_task
+from swoosh.regions.board.usage import UsageReport, add_usage
 from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Tasks, Usage, UsageTotal
 
 REASON_CHARS_KEPT = 300
@@ -63,9 +63,9 @@ def attempt_current(c: Context) -> Verdict:
     return passed("it is about the present attempt")
 
 
-def record_of_claim(c: Context, outcome: str, *, cause: str = "", reason: str = "") -> Attempt:
+def make_attempt_record(c: Context, outcome: str, *, cause: str = "", reason: str = "") -> Attempt:
     """Return the record of the attempt that has the claim on the named task, and that ends now."""
-    task = named_task(c)
+    task = get_named_task(c)
     return Attempt(
         number=task.claims,
         role="work",
@@ -80,27 +80,27 @@ def record_of_claim(c: Context, outcome: str, *, cause: str = "", reason: str = 
     )
 
 
-def with_attempt_ended(c: Context, task: BoardTask, attempt: Attempt, report: AttemptReport | None) -> Tasks:
+def end_attempt(c: Context, task: BoardTask, attempt: Attempt, report: AttemptReport | None) -> Tasks:
     """Return the board with ``task`` in the place of the named one, and with the record of the attempt that ends now.
 
     The agent's report completes the record. The usage that no heartbeat has reported is added.
     """
     if report is not None:
-        attempt = _with_report(attempt, report)
-        task = with_messages_read(task, report.messages or 0)
+        attempt = _apply_report(attempt, report)
+        task = mark_messages_read(task, report.messages or 0)
     unreported = replace(budgets.total_of(attempt), usage=budgets.growth(task.so_far or Usage(), attempt.usage))
-    ended = replace(task, attempts=attempts_with(task, attempt), so_far=UNSET, request=UNSET)
-    return with_usage_added(c, ended, unreported, c.now_ms)
+    ended = replace(task, attempts=append_attempt(task, attempt), so_far=UNSET, request=UNSET)
+    return add_usage(c, ended, unreported, c.now_ms)
 
 
-def with_attempt_interrupted(c: Context, task: BoardTask, reason: str) -> Tasks:
+def interrupt_attempt(c: Context, task: BoardTask, reason: str) -> Tasks:
     """Return the board with ``task`` in the place of the named one. If that was claimed, record that its attempt was
     stopped."""
-    before = named_task(c)
+    before = get_named_task(c)
     if before.state != "CLAIMED":
-        return with_named_task(c, task)
-    attempt = record_of_claim(c, "interrupted", cause="stopped", reason=reason)
-    return with_attempt_ended(c, replace(task, authors=authors_with_owner(before)), attempt, None)
+        return replace_named_task(c, task)
+    attempt = make_attempt_record(c, "interrupted", cause="stopped", reason=reason)
+    return end_attempt(c, replace(task, authors=list_authors(before)), attempt, None)
 
 
 # --- reviews and late reports -----------------------------------------------------------------------------------------
@@ -131,12 +131,12 @@ def attempt_past(c: Context) -> Verdict:
     """Reads the task; refuses an attempt that still has its claim, that never began, or that was another agent's."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(sent.task)
+        return refuse_unknown_task(sent.task)
     number = sent.attempt.number
     if not 0 < number <= task.claims - (task.state == "CLAIMED"):
         return refused(f"attempt {number} at task {sent.task} has not ended; end it with TASK_DONE or TASK_RETURNED")
     if sent.role == "work":
-        recorded = _work_attempt(task, number)
+        recorded = _find_work_attempt(task, number)
         if not (recorded.owner == c.principal if recorded else task.is_written_by(c.principal)):
             return refused(f"attempt {number} at task {sent.task} was not yours; report only your own")
         if recorded and recorded.outcome != "interrupted":
@@ -150,13 +150,13 @@ def record_attempt_v2(c: Context) -> Mapping[str, Any]:
 
     A worker that has changed something is an author, however its claim has ended.
     """
-    task, sent, report = named_task(c), c.inputs, c.inputs.attempt
+    task, sent, report = get_named_task(c), c.inputs, c.inputs.attempt
     if sent.role == "work" and report.wrote:
         task = replace(task, authors={c.principal: report.number, **(task.authors or {})})
-    recorded = _work_attempt(task, report.number) if sent.role == "work" else None
+    recorded = _find_work_attempt(task, report.number) if sent.role == "work" else None
     if recorded:
-        attempt = _with_report(replace(recorded, cause=sent.cause or recorded.cause), report)
-        records, more = attempts_replacing(task, recorded, attempt), _usage_correction(recorded, attempt)
+        attempt = _apply_report(replace(recorded, cause=sent.cause or recorded.cause), report)
+        records, more = replace_attempt(task, recorded, attempt), _compute_usage_correction(recorded, attempt)
     else:
         attempt = Attempt(
             number=report.number,
@@ -169,12 +169,12 @@ def record_attempt_v2(c: Context) -> Mapping[str, Any]:
             cause=sent.cause,
             reason=sent.reason[:REASON_CHARS_KEPT],
         )
-        attempt = _with_report(attempt, report)
-        records, more = attempts_with(task, attempt), budgets.total_of(attempt)
-    return {"tasks": with_usage_added(c, replace(task, attempts=records), more, attempt.ended_ms)}
+        attempt = _apply_report(attempt, report)
+        records, more = append_attempt(task, attempt), budgets.total_of(attempt)
+    return {"tasks": add_usage(c, replace(task, attempts=records), more, attempt.ended_ms)}
 
 
-def _usage_correction(old: Attempt, new: Attempt) -> UsageTotal:
+def _compute_usage_correction(old: Attempt, new: Attempt) -> UsageTotal:
     """Return what to add to totals that count an attempt as ``old``, so that they count it as ``new``."""
     before, after = budgets.total_of(old), budgets.total_of(new)
     return UsageTotal(
@@ -187,29 +187,29 @@ def _usage_correction(old: Attempt, new: Attempt) -> UsageTotal:
 # --- a task's list of records -----------------------------------------------------------------------------------------
 
 
-def attempts_with(task: BoardTask, attempt: Attempt) -> tuple[Attempt, ...]:
+def append_attempt(task: BoardTask, attempt: Attempt) -> tuple[Attempt, ...]:
     """Return the task's latest records, ending with this one."""
     return (*(task.attempts or ()), attempt)[-limits.ATTEMPTS_KEPT :]
 
 
-def attempts_replacing(task: BoardTask, old: Attempt, new: Attempt) -> tuple[Attempt, ...]:
+def replace_attempt(task: BoardTask, old: Attempt, new: Attempt) -> tuple[Attempt, ...]:
     """Return the task's records with ``new`` in the place of ``old``."""
     return tuple(new if each is old else each for each in task.attempts or ())
 
 
-def attempts_after_rejection(task: BoardTask, outcome: str, reason: str) -> tuple[Attempt, ...] | UnsetType:
+def mark_last_attempt(task: BoardTask, outcome: str, reason: str) -> tuple[Attempt, ...] | UnsetType:
     """Return the task's records after its submission was turned down. The attempt that made it gets this outcome."""
     last = task.ended_claim
     if last is None or last.outcome != "submitted":
         return task.attempts
-    return attempts_replacing(task, last, replace(last, outcome=outcome, reason=reason[:REASON_CHARS_KEPT]))
+    return replace_attempt(task, last, replace(last, outcome=outcome, reason=reason[:REASON_CHARS_KEPT]))
 
 
-def _work_attempt(task: BoardTask, number: int) -> Attempt | None:
+def _find_work_attempt(task: BoardTask, number: int) -> Attempt | None:
     return next((each for each in task.attempts or () if (each.role, each.number) == ("work", number)), None)
 
 
-def _with_report(attempt: Attempt, report: AttemptReport) -> Attempt:
+def _apply_report(attempt: Attempt, report: AttemptReport) -> Attempt:
     used = budgets.larger(attempt.usage, report.usage.usage)
     return replace(
         attempt, base=report.base, merges=report.merges, usage=used, transcript=report.transcript, kind=report.kind

@@ -16,7 +16,7 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.hashing import is_commit
 from swoosh.inputs import Inputs, OptionalText, check_distinct, check_hashes, check_member
 from swoosh.regions.board.fields import check_commits, check_ids
-from swoosh.regions.board.tasks import with_tasks
+from swoosh.regions.board.tasks import replace_tasks
 from swoosh.state import Check, CheckOutcome, CheckPurpose, MergeQueue, RunningCheck, Tasks
 
 MACHINE_CHARS_MAX = 32
@@ -132,4 +132,4 @@ def with_check(board: Tasks, sent: CheckReport, now_ms: int) -> Tasks:
         if task and (task.state, task.commit) == ("ACCEPTED", each.commit):
             checks = (*(task.checks or ()), check)[-limits.TASK_CHECKS_KEPT :]
             checked.append((each.task, replace(task, checks=checks, check_failure=own_failure or task.check_failure)))
-    return with_tasks(replace(board, queue=queue), checked)
+    return replace_tasks(replace(board, queue=queue), checked)

@@ -15,9 +15,15 @@ from swoosh import budgets
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, OptionalText, Text, Word
 from swoosh.regions.board.fields import Lease
-from swoosh.regions.board.messages import with_messages_read
-from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, reasons_with, with_named_task
-from swoosh.regions.board.usage import UsageReport, with_usage_added
+from swoosh.regions.board.messages import mark_messages_read
+from swoosh.regions.board.tasks import (
+    append_reason,
+    get_named_task,
+    move_to_state,
+    refuse_unknown_task,
+    replace_named_task,
+)
+from swoosh.regions.board.usage import UsageReport, add_usage
 from swoosh.state import Usage, UsageTotal
 
 # --- claiming ---------------------------------------------------------------------------------------------------------
@@ -38,7 +44,7 @@ def task_ready(c: Context) -> Verdict:
     name, tasks = c.inputs.task, c.regions.tasks.entries
     task = tasks.get(name)
     if task is None:
-        return no_such_task(name)
+        return refuse_unknown_task(name)
     if task.state != "OPEN":
         by = f" by {task.agent}" if task.state == "CLAIMED" else ""
         return refused(f"task {name} is {task.state}{by}; choose an open one")
@@ -53,9 +59,9 @@ def take_task_v2(c: Context) -> Mapping[str, Any]:
 
     The branch and the commit of an earlier attempt stay, so that the work can go on from there.
     """
-    task = named_task(c)
+    task = get_named_task(c)
     claimed = replace(
-        moved_to(task, "CLAIMED", c.now_ms),
+        move_to_state(task, "CLAIMED", c.now_ms),
         owner=c.principal,
         agent=c.inputs.agent,
         expires_ms=c.now_ms + c.inputs.lease_ms,
@@ -66,7 +72,7 @@ def take_task_v2(c: Context) -> Mapping[str, Any]:
         holds=UNSET,
         remarks=UNSET,
     )
-    return {"tasks": with_named_task(c, claimed)}
+    return {"tasks": replace_named_task(c, claimed)}
 
 
 # --- heartbeats -------------------------------------------------------------------------------------------------------
@@ -93,7 +99,7 @@ def task_held(c: Context) -> Verdict:
     until the task is returned."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(name)
+        return refuse_unknown_task(name)
     if task.state != "CLAIMED" or task.owner != c.principal:
         by = f" by {task.agent}" if task.state == "CLAIMED" else ""
         return refused(f"task {name} is {task.state}{by}, not claimed by you; claim a task before you work on it")
@@ -103,17 +109,17 @@ def task_held(c: Context) -> Verdict:
 @effect
 def extend_claim_v2(c: Context) -> Mapping[str, Any]:
     """Extend the claim from now, and record what the heartbeat reports. Add the usage that is new."""
-    task, sent = named_task(c), c.inputs
+    task, sent = get_named_task(c), c.inputs
     renewed = replace(task, expires_ms=c.now_ms + sent.lease_ms, note=sent.note or task.note)
-    renewed = with_messages_read(renewed, sent.messages)
+    renewed = mark_messages_read(renewed, sent.messages)
     if sent.withdraws and task.open_request:
         renewed = replace(renewed, request=replace(task.open_request, withdrawn=True))
     before = task.so_far or Usage()
     so_far = budgets.larger(before, sent.usage.usage)
     if so_far == before:
-        return {"tasks": with_named_task(c, renewed)}
+        return {"tasks": replace_named_task(c, renewed)}
     more = UsageTotal(budgets.growth(before, so_far))
-    return {"tasks": with_usage_added(c, replace(renewed, so_far=so_far), more, c.now_ms)}
+    return {"tasks": add_usage(c, replace(renewed, so_far=so_far), more, c.now_ms)}
 
 
 # --- another try within the same claim --------------------------------------------------------------------------------
@@ -139,6 +145,6 @@ def another_try_left(c: Context) -> Verdict:
 @effect
 def count_failed_try(c: Context) -> Mapping[str, Any]:
     """Count a failure, and keep its reason. The claim stays as it is."""
-    task = named_task(c)
-    failed = replace(task, failures=task.failures + 1, reasons=reasons_with(task, c.inputs.reason))
-    return {"tasks": with_named_task(c, failed)}
+    task = get_named_task(c)
+    failed = replace(task, failures=task.failures + 1, reasons=append_reason(task, c.inputs.reason))
+    return {"tasks": replace_named_task(c, failed)}

@@ -31,7 +31,7 @@ def describe_unknown(graph: Graph, tasks: Mapping[str, BoardTask]) -> list[str]:
     ]
 
 
-def blocked_by_cycles(graph: Graph) -> list[str]:
+def find_blocked_by_cycles(graph: Graph) -> list[str]:
     """Return the tasks that can never begin, because they are in a cycle or wait for one. This takes linear time."""
     missing = {name: sum(other in graph for other in others) for name, others in graph.items()}
     dependents: dict[str, list[str]] = {}
@@ -47,7 +47,7 @@ def blocked_by_cycles(graph: Graph) -> list[str]:
     return sorted(name for name, count in missing.items() if count)
 
 
-def with_ancestors(graph: Graph, tasks: Mapping[str, BoardTask]) -> Graph:
+def add_ancestors(graph: Graph, tasks: Mapping[str, BoardTask]) -> Graph:
     """Return the graph together with the dependencies of every task on the board to which it leads."""
     found, waiting = dict(graph), [other for others in graph.values() for other in others]
     while waiting:

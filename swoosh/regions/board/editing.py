@@ -16,7 +16,14 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.inputs import Inputs, OptionalText, Text, check_distinct
 from swoosh.regions.board import adding, dependencies, usage
 from swoosh.regions.board.fields import AFTER_MAX, Body, Dependencies, Labels, Order, Paths, Priority
-from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, reopened, with_named_task, with_tasks
+from swoosh.regions.board.tasks import (
+    get_named_task,
+    move_to_state,
+    refuse_unknown_task,
+    reopen,
+    replace_named_task,
+    replace_tasks,
+)
 from swoosh.state import BoardTask, PlanOrigin
 
 # --- editing the text of one task -------------------------------------------------------------------------------------
@@ -38,7 +45,7 @@ def task_unbegun(c: Context) -> Verdict:
     """Reads the task; refuses if somebody is working on it or has done it, since that work follows the present text."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(name)
+        return refuse_unknown_task(name)
     if task.state not in ("OPEN", "STUCK"):
         return refused(f"task {name} is {task.state}; its text can change only while it is open")
     return passed(f"task {name} is {task.state}")
@@ -47,12 +54,12 @@ def task_unbegun(c: Context) -> Verdict:
 @effect
 def edit_task_v2(c: Context) -> Mapping[str, Any]:
     """Replace the title and the text, and the details of the issue if the task has some."""
-    task, sent = named_task(c), c.inputs
+    task, sent = get_named_task(c), c.inputs
     edited = replace(task, title=sent.title, text=sent.text, outside=sent.outside)
     if task.issue and sent.issue:
         issue = replace(task.issue, labels=sent.issue.labels, priority=sent.issue.priority)
-        edited = usage.held_to_budget(replace(edited, issue=issue), c.regions.tasks.rules, c.now_ms)
-    return {"tasks": with_named_task(c, edited)}
+        edited = usage.enforce_budget(replace(edited, issue=issue), c.regions.tasks.rules, c.now_ms)
+    return {"tasks": replace_named_task(c, edited)}
 
 
 # --- revising several tasks -------------------------------------------------------------------------------------------
@@ -105,15 +112,15 @@ def revisions_fit(c: Context) -> Verdict:
     and to create a dependency cycle."""
     tasks, revisions = c.regions.tasks.entries, c.inputs.tasks
     graph = {each.id: each.after for each in revisions if each.after is not UNSET}
-    faults = [fault for each in revisions if (fault := _why_not_revisable(tasks.get(each.id), each))]
-    faults += dependencies.describe_unknown(graph, tasks)
-    faults += adding.describe_overflow(c, sum(bool(each.reopen) for each in revisions))
-    if not faults and (blocked := dependencies.blocked_by_cycles(dependencies.with_ancestors(graph, tasks))):
-        faults.append(f"tasks would wait for each other: {', '.join(blocked[:AFTER_MAX])}")
-    return refused(*faults) if faults else passed(f"{len(revisions)} tasks are revised")
+    problems = [problem for each in revisions if (problem := _describe_revision_problem(tasks.get(each.id), each))]
+    problems += dependencies.describe_unknown(graph, tasks)
+    problems += adding.describe_overflow(c, sum(bool(each.reopen) for each in revisions))
+    if not problems and (blocked := dependencies.find_blocked_by_cycles(dependencies.add_ancestors(graph, tasks))):
+        problems.append(f"tasks would wait for each other: {', '.join(blocked[:AFTER_MAX])}")
+    return refused(*problems) if problems else passed(f"{len(revisions)} tasks are revised")
 
 
-def _why_not_revisable(task: BoardTask | None, sent: Revision) -> str | None:
+def _describe_revision_problem(task: BoardTask | None, sent: Revision) -> str | None:
     if task is None:
         return f"there is no task {sent.id[:80]} on the board"
     if sent.reopen:
@@ -128,23 +135,23 @@ def revise_tasks_v2(c: Context) -> Mapping[str, Any]:
     """Change, drop or reopen each task as its revision says. A task that is reopened gets all its tries back."""
     board, revised = c.regions.tasks, []
     for sent in c.inputs.tasks:
-        task = replace(board.entries[sent.id], **_changed_fields(sent))
+        task = replace(board.entries[sent.id], **_list_changed_fields(sent))
         if sent.drop:
-            task = replace(moved_to(task, "DROPPED", c.now_ms), note=sent.drop)
+            task = replace(move_to_state(task, "DROPPED", c.now_ms), note=sent.drop)
         elif sent.reopen:
-            task = replace(reopened(task, sent.reopen, c.now_ms), failures=0, wait=UNSET)
-        revised.append((sent.id, usage.held_to_budget(task, board.rules, c.now_ms)))
-    return {"tasks": with_tasks(board, revised)}
+            task = replace(reopen(task, sent.reopen, c.now_ms), failures=0, wait=UNSET)
+        revised.append((sent.id, usage.enforce_budget(task, board.rules, c.now_ms)))
+    return {"tasks": replace_tasks(board, revised)}
 
 
-def _changed_fields(sent: Revision) -> dict[str, Any]:
+def _list_changed_fields(sent: Revision) -> dict[str, Any]:
     """Return the fields that the revision names, as a task stores them."""
     given = {name: value for name, value in asdict(sent).items() if value is not UNSET}
     changed: dict[str, Any] = {}
     changed |= {name: value for name, value in given.items() if name in ("title", "text", "after", "order")}
     changed |= {name: value or UNSET for name, value in given.items() if name in ("labels", "files", "acceptance")}
     if sent.priority is not UNSET:
-        changed["priority"] = adding.stored_priority(sent.priority)
+        changed["priority"] = adding.convert_priority(sent.priority)
     if sent.origin is not UNSET:
         changed["origin"] = PlanOrigin(**asdict(sent.origin))
     if sent.acceptance is not UNSET:

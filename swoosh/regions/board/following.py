@@ -17,7 +17,7 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.inputs import Count, Inputs, check_member
 from swoosh.regions.board import removal, target
 from swoosh.regions.board.fields import Commits, RequiredBranch, check_commits, check_ids
-from swoosh.regions.board.tasks import latest, with_tasks
+from swoosh.regions.board.tasks import keep_latest, replace_tasks
 from swoosh.state import BoardTask, Following, MergeQueue, RebuildAnswer, RebuildChoice, TakenWork, Tasks
 
 _LEFT_OUT = "its work was left out when the target was rebuilt on your branch"
@@ -26,22 +26,22 @@ _LEFT_OUT = "its work was left out when the target was rebuilt on your branch"
 @guard
 def following_unchanged(c: Context) -> Verdict:
     """Reads what is recorded about the user's branch; refuses a step that was decided before that changed."""
-    if (version := _following_of(c.regions.tasks).version) != c.inputs.version:
+    if (version := _get_following(c.regions.tasks).version) != c.inputs.version:
         return refused(f"the record of the user's branch has version {version} by now; read it, and decide again")
     return passed(f"the record of the user's branch has version {version}")
 
 
-def _following_of(board: Tasks) -> Following:
+def _get_following(board: Tasks) -> Following:
     return (board.queue or MergeQueue()).following or Following()
 
 
-def _with_next_version(board: Tasks, following: Following) -> Tasks:
+def _store_following(board: Tasks, following: Following) -> Tasks:
     """Return the board with this record of the user's branch, under the next version number."""
-    counted = replace(following, version=_following_of(board).version + 1)
+    counted = replace(following, version=_get_following(board).version + 1)
     return replace(board, queue=replace(board.queue or MergeQueue(), following=counted))
 
 
-def _taken_except(task: BoardTask, merge: str) -> tuple[TakenWork, ...]:
+def _list_other_copies(task: BoardTask, merge: str) -> tuple[TakenWork, ...]:
     """Return the user's copies of the task's work, except for the copy of this merge."""
     return tuple(each for each in task.taken or () if each.merge != merge)
 
@@ -65,7 +65,7 @@ class FollowedCommit(Inputs, frozen=True):
 def follow_base(c: Context) -> Mapping[str, Any]:
     """Record the commit of the user's branch that the target follows."""
     board, sent = c.regions.tasks, c.inputs
-    return {"tasks": _with_next_version(board, replace(_following_of(board), branch=sent.branch, commit=sent.commit))}
+    return {"tasks": _store_following(board, replace(_get_following(board), branch=sent.branch, commit=sent.commit))}
 
 
 class WorkLocation(Inputs, frozen=True):
@@ -97,13 +97,13 @@ def locate_work(c: Context) -> Mapping[str, Any]:
     changed: dict[str, BoardTask] = {}
     for each in c.inputs.taken:
         if task := changed.get(each.task) or board.entries.get(each.task):
-            taken = (*_taken_except(task, each.merge), TakenWork(each.merge, each.commit, board.rules.base))
+            taken = (*_list_other_copies(task, each.merge), TakenWork(each.merge, each.commit, board.rules.base))
             changed[each.task] = replace(task, taken=taken)
     for each in c.inputs.carried:
         task = changed.get(each.task) or board.entries.get(each.task)
         if task and (task.state, task.merged) == ("MERGED", each.merge):
             changed[each.task] = replace(task, merged=each.commit, carried_from=task.first_merge)
-    return {"tasks": _with_next_version(with_tasks(board, changed.items()), _following_of(board))}
+    return {"tasks": _store_following(replace_tasks(board, changed.items()), _get_following(board))}
 
 
 # --- rebuilding the target --------------------------------------------------------------------------------------------
@@ -134,11 +134,11 @@ class RebuildRequest(Inputs, frozen=True):
 @effect
 def request_rebuild(c: Context) -> Mapping[str, Any]:
     """Record that a person wants the target rebuilt, with their answers."""
-    following = _following_of(c.regions.tasks)
+    following = _get_following(c.regions.tasks)
     new = (RebuildAnswer(each.commit, each.choice, each.task) for each in c.inputs.answers)
     answers = {each.commit: each for each in (*following.answers, *new)}
     requested = replace(following, requested=True, answers=tuple(answers.values())[-limits.TASKS_MAX :])
-    return {"tasks": _with_next_version(c.regions.tasks, requested)}
+    return {"tasks": _store_following(c.regions.tasks, requested)}
 
 
 @inputs
@@ -164,21 +164,21 @@ class TargetRebuild(target.TargetMove, frozen=True, kw_only=True):
 def rebuild_target(c: Context) -> Mapping[str, Any]:
     """Record the target's commit, and what it replaces. Open or drop the merged tasks for which a person said so."""
     board, sent = c.regions.tasks, c.inputs
-    queue, before = board.queue or MergeQueue(), _following_of(board)
+    queue, before = board.queue or MergeQueue(), _get_following(board)
     changed: dict[str, BoardTask] = {}
     for answer in before.answers:
         task = changed.get(answer.task) or board.entries.get(answer.task)
         if not task or answer.choice == RebuildChoice.TAKEN:
             continue
-        task = replace(task, taken=_taken_except(task, answer.commit) or UNSET)
+        task = replace(task, taken=_list_other_copies(task, answer.commit) or UNSET)
         if answer.choice != RebuildChoice.KEEP and (task.state, task.merged) == ("MERGED", answer.commit):
-            task = target.taken_off_target(c, task, _LEFT_OUT, drop=answer.choice == RebuildChoice.DROP)
+            task = target.take_off_target(c, task, _LEFT_OUT, drop=answer.choice == RebuildChoice.DROP)
         changed[answer.task] = task
     following = Following(
         branch=board.rules.base,
         commit=sent.base,
-        replaced=latest(before.replaced, sent.replaced, limits.TARGET_COMMITS_KEPT),
-        removed=latest(before.removed, sent.removed, limits.TARGET_COMMITS_KEPT),
+        replaced=keep_latest(before.replaced, sent.replaced, limits.TARGET_COMMITS_KEPT),
+        removed=keep_latest(before.removed, sent.removed, limits.TARGET_COMMITS_KEPT),
     )
     rebuilt = replace(
         queue,
@@ -189,5 +189,5 @@ def rebuild_target(c: Context) -> Mapping[str, Any]:
         resetting=True,
         resets=queue.resets + 1,
     )
-    board = _with_next_version(with_tasks(replace(board, queue=rebuilt), changed.items()), following)
-    return {"tasks": removal.with_removed_tasks_kept_empty(c, board)}
+    board = _store_following(replace_tasks(replace(board, queue=rebuilt), changed.items()), following)
+    return {"tasks": removal.keep_removed_tasks_empty(c, board)}

@@ -1,8 +1,8 @@
 """Acts on what people say about a task at a forge, once for each comment, review or other event.
 
-A helper compares the forge with the board and takes these steps. It decides who has rights at the forge, which the
+A driver compares the forge with the board and takes these steps. It decides who has rights at the forge, which the
 rules cannot know. Each step names the events that it acts on, and the task remembers them. So an event takes effect
-once, however many helpers read it and however often they restart.
+once, however many drivers read it and however often they restart.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Inputs, OptionalText, Word, check_member
 from swoosh.regions.board import attempts, messages, questions, stopping, usage
-from swoosh.regions.board.tasks import authors_with_owner, named_task, no_such_task, reopened, with_named_task
+from swoosh.regions.board.tasks import get_named_task, list_authors, refuse_unknown_task, reopen, replace_named_task
 from swoosh.state import BoardTask, HandledEvents, RequestKind, SteeringAction, TaskState
 
 Time = Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
@@ -30,13 +30,13 @@ def events_unhandled(c: Context) -> Verdict:
     """Reads the task; refuses a step that acts on an event at the forge a second time."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(sent.task)
+        return refuse_unknown_task(sent.task)
     if again := sorted(event for event, at_ms in sent.events.items() if task.has_handled(event, at_ms)):
         return refused(f"the event {again[0]} has been acted on already; read the board again")
     return passed(f"{len(sent.events)} events are new")
 
 
-def handled_with(task: BoardTask, events: Mapping[str, int]) -> HandledEvents | UnsetType:
+def add_handled_events(task: BoardTask, events: Mapping[str, int]) -> HandledEvents | UnsetType:
     """Return the task's handled events together with these. Of too many, only the time of the oldest is kept."""
     handled = task.handled or HandledEvents()
     oldest_first = sorted({**handled.latest, **events}.items(), key=lambda each: (each[1], each[0]))
@@ -76,7 +76,7 @@ def steering_possible(c: Context) -> Verdict:
     to a finished task, and dropping a task that is merged or dropped."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(sent.task)
+        return refuse_unknown_task(sent.task)
     possible = {
         SteeringAction.MESSAGE: not task.is_finished,
         SteeringAction.ANSWER: questions.waits_for_answer(task) or _may_answer_request(task, sent.reason),
@@ -102,16 +102,16 @@ def steer_task(c: Context) -> Mapping[str, Any]:
     """Record the events as handled. Keep the message or the answer, open the task again with all its tries, or drop it.
     A budget that is spent stays spent."""
     sent, action = c.inputs, SteeringAction(c.inputs.action)
-    task = replace(named_task(c), handled=handled_with(named_task(c), sent.events))
+    task = replace(get_named_task(c), handled=add_handled_events(get_named_task(c), sent.events))
     if action == SteeringAction.DROP:
-        dropped = stopping.dropped(task, sent.reason, c.now_ms)
-        return {"tasks": attempts.with_attempt_interrupted(c, dropped, sent.reason)}
+        dropped = stopping.drop(task, sent.reason, c.now_ms)
+        return {"tasks": attempts.interrupt_attempt(c, dropped, sent.reason)}
     if action == SteeringAction.MESSAGE:
-        task = messages.with_message(task, sent.reason, sent.by, c.now_ms)
+        task = messages.append_message(task, sent.reason, sent.by, c.now_ms)
     elif action == SteeringAction.ANSWER and task.open_request:
         task = replace(task, request=replace(task.open_request, answer=sent.reason))
     elif action == SteeringAction.ANSWER:
-        task = questions.answered(task, sent.reason, c.now_ms)
+        task = questions.apply_answer(task, sent.reason, c.now_ms)
     elif action == SteeringAction.RETRY:
-        task = replace(reopened(task, sent.reason, c.now_ms), failures=0, authors=authors_with_owner(task), wait=UNSET)
-    return {"tasks": with_named_task(c, usage.held_to_budget(task, c.regions.tasks.rules, c.now_ms))}
+        task = replace(reopen(task, sent.reason, c.now_ms), failures=0, authors=list_authors(task), wait=UNSET)
+    return {"tasks": replace_named_task(c, usage.enforce_budget(task, c.regions.tasks.rules, c.now_ms))}

@@ -17,7 +17,7 @@ from swoosh.catalog import Context, Verdict, passed, refused
 from swoosh.inputs import Inputs, Text, check_distinct
 from swoosh.regions.board import adding
 from swoosh.regions.board.fields import Body, Dependencies, Labels, Paths, Priority, check_ids
-from swoosh.regions.board.tasks import with_tasks
+from swoosh.regions.board.tasks import replace_tasks
 from swoosh.state import PRIORITY_NORMAL, BoardTask, ProposedTask, Tasks
 
 
@@ -42,19 +42,21 @@ class TaskDraft(Inputs, frozen=True):
 TaskDrafts = Annotated[tuple[TaskDraft, ...], Meta(max_length=limits.PROPOSED_TASKS_MAX)]
 
 
-def stored_plan(drafts: Sequence[TaskDraft]) -> tuple[ProposedTask, ...]:
+def convert_drafts(drafts: Sequence[TaskDraft]) -> tuple[ProposedTask, ...]:
     """Return the drafts as a goal stores them."""
     return tuple(ProposedTask(**asdict(each)) for each in drafts)
 
 
-def can_add_plan(c: Context, plan: Sequence[TaskDraft] | Sequence[ProposedTask]) -> Verdict:
+def require_plan_fits(c: Context, plan: Sequence[TaskDraft] | Sequence[ProposedTask]) -> Verdict:
     """Pass if the plan's tasks can be added to the board as it is now, and otherwise refuse."""
-    faults = adding.describe_clashes(c.regions.tasks, [(each.id, each.after) for each in plan])
-    faults += adding.describe_overflow(c, len({each.id for each in plan}))
-    return refused(*faults) if faults else passed(f"{len(plan)} tasks can be added")
+    problems = adding.describe_clashes(c.regions.tasks, [(each.id, each.after) for each in plan])
+    problems += adding.describe_overflow(c, len({each.id for each in plan}))
+    return refused(*problems) if problems else passed(f"{len(plan)} tasks can be added")
 
 
-def with_plan_added(board: Tasks, name: str, plan: Sequence[ProposedTask], now_ms: int, *, by_operator: bool) -> Tasks:
+def add_planned_tasks(
+    board: Tasks, name: str, plan: Sequence[ProposedTask], now_ms: int, *, by_operator: bool
+) -> Tasks:
     """Return the board with the tasks of the plan for the goal ``name``, which then lists them in place of a proposal.
 
     If a stranger may have written the goal, the same holds for its tasks. Their acceptance commands are run only if the
@@ -67,7 +69,7 @@ def with_plan_added(board: Tasks, name: str, plan: Sequence[ProposedTask], now_m
             title=each.title,
             text=each.text,
             after=each.after,
-            priority=adding.stored_priority(each.priority),
+            priority=adding.convert_priority(each.priority),
             labels=each.labels or UNSET,
             files=each.files or UNSET,
             outside=goal_task.outside,
@@ -78,4 +80,4 @@ def with_plan_added(board: Tasks, name: str, plan: Sequence[ProposedTask], now_m
         for each in plan
     }
     planned = replace(goal_task, goal=replace(goal_task.goal, proposal=(), added=tuple(new)))
-    return adding.with_new_tasks(with_tasks(board, [(name, planned)]), new.items(), now_ms)
+    return adding.append_tasks(replace_tasks(board, [(name, planned)]), new.items(), now_ms)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, OptionalText, Word
 from swoosh.regions.board.fields import check_commits
-from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, with_named_task
+from swoosh.regions.board.tasks import get_named_task, move_to_state, refuse_unknown_task, replace_named_task
 from swoosh.state import BoardTask, Check, PullState
 
 
@@ -20,7 +20,7 @@ def task_accepted(c: Context) -> Verdict:
     """Reads the task; refuses unless it is accepted, and the step is about its accepted commit."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(name)
+        return refuse_unknown_task(name)
     if task.state != "ACCEPTED":
         return refused(f"task {name} is {task.state}; only accepted work is merged")
     if task.commit != c.inputs.commit:
@@ -42,8 +42,8 @@ class DelayWithCause(Inputs, frozen=True):
 @effect
 def delay_merge_v2(c: Context) -> Mapping[str, Any]:
     """Record why the work has to wait."""
-    delayed = replace(named_task(c), delay=c.inputs.reason, delay_cause=c.inputs.cause or UNSET)
-    return {"tasks": with_named_task(c, delayed)}
+    delayed = replace(get_named_task(c), delay=c.inputs.reason, delay_cause=c.inputs.cause or UNSET)
+    return {"tasks": replace_named_task(c, delayed)}
 
 
 @inputs
@@ -70,7 +70,7 @@ def check_passed(c: Context) -> Verdict:
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if not sent.check:
         return passed("no check is named")
-    if task is None or not _passed_checks(task, sent.check):
+    if task is None or not _find_passed_check(task, sent.check):
         return refused(f"task {sent.task} has not passed check {sent.check}; record a check with CHECK_FINISHED first")
     return passed(f"it has passed check {sent.check}")
 
@@ -81,19 +81,19 @@ def record_merge_v2(c: Context) -> Mapping[str, Any]:
 
     If the step names the task's open pull request, that is merged too.
     """
-    task, sent = named_task(c), c.inputs
+    task, sent = get_named_task(c), c.inputs
     merged = replace(
-        moved_to(task, "MERGED", c.now_ms),
+        move_to_state(task, "MERGED", c.now_ms),
         merged=sent.merged,
-        checks=_passed_checks(task, sent.check) or UNSET,
+        checks=_find_passed_check(task, sent.check) or UNSET,
         check_failure=UNSET,
         conflicts=UNSET,
     )
     if task.open_pull_request and task.open_pull_request.number == sent.pull_request:
         merged = replace(merged, pull_request=replace(task.open_pull_request, state=PullState.MERGED.value))
-    return {"tasks": with_named_task(c, merged)}
+    return {"tasks": replace_named_task(c, merged)}
 
 
-def _passed_checks(task: BoardTask, number: int) -> tuple[Check, ...]:
+def _find_passed_check(task: BoardTask, number: int) -> tuple[Check, ...]:
     """Return the check with this number if the task has passed it, and otherwise none."""
     return tuple(each for each in task.checks or () if each.number == number and each.passed)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Inputs, Text
-from swoosh.regions.board.tasks import named_task, no_such_task, with_named_task
+from swoosh.regions.board.tasks import get_named_task, refuse_unknown_task, replace_named_task
 from swoosh.state import BoardTask, TaskMessage
 
 
@@ -25,10 +25,10 @@ class NewMessage(Inputs, frozen=True):
 
 @guard
 def task_takes_messages(c: Context) -> Verdict:
-    """Reads the task; refuses if its work has been handed in, since no agent would read the message."""
+    """Reads the task; refuses if its work has been submitted, since no agent would read the message."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(name)
+        return refuse_unknown_task(name)
     if task.state == "DONE":
         return refused(f"task {name} has been handed in; send your text with `swoosh task reject {name} TEXT`")
     if task.state not in ("OPEN", "CLAIMED", "STUCK"):
@@ -39,10 +39,10 @@ def task_takes_messages(c: Context) -> Verdict:
 @effect
 def add_message(c: Context) -> Mapping[str, Any]:
     """Keep the message for the present attempt and the next ones."""
-    return {"tasks": with_named_task(c, with_message(named_task(c), c.inputs.text, c.principal, c.now_ms))}
+    return {"tasks": replace_named_task(c, append_message(get_named_task(c), c.inputs.text, c.principal, c.now_ms))}
 
 
-def with_message(task: BoardTask, text: str, by: str, now_ms: int) -> BoardTask:
+def append_message(task: BoardTask, text: str, by: str, now_ms: int) -> BoardTask:
     """Return the task with one more message. It keeps only the latest ones."""
     message = TaskMessage(task.messages_sent + 1, text, by, now_ms)
     return replace(task, messages=(*(task.messages or ()), message)[-limits.MESSAGES_KEPT :])
@@ -57,6 +57,6 @@ def messages_read(c: Context) -> Verdict:
     return passed("no message is unread")
 
 
-def with_messages_read(task: BoardTask, reported: int) -> BoardTask:
+def mark_messages_read(task: BoardTask, reported: int) -> BoardTask:
     """Return the task after its agent has reported how many messages it has received. The number never falls."""
     return replace(task, messages_read=max(task.messages_read or 0, min(reported, task.messages_sent)) or UNSET)

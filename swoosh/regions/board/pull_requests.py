@@ -1,7 +1,7 @@
 """Delivers accepted work as pull requests, and records what becomes of them at the forge.
 
-A pull request has commits of its own, which a helper makes from the submission. The log records them, so that every
-helper can tell them from those of people, put them below a dependent task, and compare them with what was merged.
+A pull request has commits of its own, which a driver makes from the submission. The log records them, so that every
+driver can tell them from those of people, put them below a dependent task, and compare them with what was merged.
 """
 
 from __future__ import annotations
@@ -19,15 +19,15 @@ from swoosh.inputs import Inputs, Text, Word, check_member
 from swoosh.regions.board import attempts, forge_events, stopping, usage, verdicts
 from swoosh.regions.board.fields import Source, check_commits, check_ids
 from swoosh.regions.board.tasks import (
-    authors_with_owner,
-    moved_to,
-    named_task,
-    no_such_task,
-    reasons_with,
-    reopened,
-    with_failure,
-    with_named_task,
-    with_tasks,
+    append_reason,
+    count_failure,
+    get_named_task,
+    list_authors,
+    move_to_state,
+    refuse_unknown_task,
+    reopen,
+    replace_named_task,
+    replace_tasks,
 )
 from swoosh.state import (
     BoardTask,
@@ -87,12 +87,12 @@ def set_delivery_v2(c: Context) -> Mapping[str, Any]:
     changed = [
         (name, replace(task, pull_request=pull))
         for name, task in board.unfinished()
-        if task.pull_request and (pull := _marked_if_stackable(task.pull_request, rules)) != task.pull_request
+        if task.pull_request and (pull := _mark_if_stackable(task.pull_request, rules)) != task.pull_request
     ]
-    return {"tasks": with_tasks(replace(board, rules=rules), changed)}
+    return {"tasks": replace_tasks(replace(board, rules=rules), changed)}
 
 
-def _marked_if_stackable(pull: PullRequest, rules: TaskRules) -> PullRequest:
+def _mark_if_stackable(pull: PullRequest, rules: TaskRules) -> PullRequest:
     """Return the pull request with a mark that says whether other tasks may begin on top of it."""
     is_stackable = rules.delivery and rules.delivery.stacks and pull.state == PullState.OPEN
     return replace(pull, stackable=True if is_stackable else UNSET)
@@ -153,7 +153,7 @@ def pull_request_current(c: Context) -> Verdict:
     not the task's submission."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(sent.task)
+        return refuse_unknown_task(sent.task)
     pull = task.pull_request
     if pull and pull.state == PullState.OPEN and pull.number != sent.number:
         return refused(f"task {sent.task} has the open pull request {pull.number}; read the board again")
@@ -167,7 +167,7 @@ def pull_request_current(c: Context) -> Verdict:
 @effect
 def record_pull_request_v2(c: Context) -> Mapping[str, Any]:
     """Record the pull request, in place of an earlier one. It keeps its content while its submission is the same."""
-    task, sent = named_task(c), c.inputs
+    task, sent = get_named_task(c), c.inputs
     earlier = task.pull_request
     content = earlier.content if earlier and (earlier.number, earlier.commit) == (sent.number, sent.commit) else UNSET
     if sent.content:
@@ -175,7 +175,7 @@ def record_pull_request_v2(c: Context) -> Mapping[str, Any]:
         content = PullContent(sent.content.base, sent.content.head, dependencies)
     state = PullState.CLOSED if sent.closed else PullState.OPEN
     pull = PullRequest(sent.number, sent.url, sent.commit, state.value, content, altered=sent.altered or UNSET)
-    return {"tasks": with_named_task(c, replace(task, pull_request=_marked_if_stackable(pull, c.regions.tasks.rules)))}
+    return {"tasks": replace_named_task(c, replace(task, pull_request=_mark_if_stackable(pull, c.regions.tasks.rules)))}
 
 
 # --- reviews at the forge ---------------------------------------------------------------------------------------------
@@ -201,16 +201,16 @@ class ChangeRequest(Inputs, frozen=True):
 
 @effect
 def request_changes(c: Context) -> Mapping[str, Any]:
-    """Record a rejection with its comments, fail the attempt, and open the task again. That costs a try."""
-    task, sent, rules = named_task(c), c.inputs, c.regions.tasks.rules
+    """Record a rejection with its comments, count the attempt as failed, and open the task again."""
+    task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
     rejected = replace(
-        with_failure(reopened(task, sent.reason, c.now_ms), rules),
-        attempts=attempts.attempts_after_rejection(task, "failed", sent.reason),
-        authors=authors_with_owner(task),
-        past_verdicts=verdicts.past_verdicts_with(task, verdicts.past_verdict(c, verdicts.REJECT, sent.by)),
-        handled=forge_events.handled_with(task, sent.events),
+        count_failure(reopen(task, sent.reason, c.now_ms), rules),
+        attempts=attempts.mark_last_attempt(task, "failed", sent.reason),
+        authors=list_authors(task),
+        past_verdicts=verdicts.append_past_verdict(task, verdicts.make_past_verdict(c, verdicts.REJECT, sent.by)),
+        handled=forge_events.add_handled_events(task, sent.events),
     )
-    return {"tasks": with_named_task(c, usage.held_to_budget(rejected, rules, c.now_ms))}
+    return {"tasks": replace_named_task(c, usage.enforce_budget(rejected, rules, c.now_ms))}
 
 
 # --- the end of a pull request ----------------------------------------------------------------------------------------
@@ -243,7 +243,7 @@ def pull_request_open(c: Context) -> Verdict:
     """Reads the task; refuses unless the pull request is the task's, and is recorded as open."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(sent.task)
+        return refuse_unknown_task(sent.task)
     if not task.open_pull_request or task.open_pull_request.number != sent.number:
         return refused(f"task {sent.task} has no open pull request {sent.number}; read the board again")
     return passed(f"pull request {sent.number} was open")
@@ -252,39 +252,39 @@ def pull_request_open(c: Context) -> Verdict:
 @effect
 def decline_task(c: Context) -> Mapping[str, Any]:
     """Record the pull request as closed, and let the task wait for a person."""
-    return {"tasks": _with_task_declined(c, PullState.CLOSED)}
+    return {"tasks": _decline(c, PullState.CLOSED)}
 
 
 @effect
 def record_missed_merge(c: Context) -> Mapping[str, Any]:
     """Record the pull request as merged, although the base branch lacks its change. Let the task wait for a person,
     unless it is finished."""
-    task = named_task(c)
+    task = get_named_task(c)
     if task.is_finished:
-        return {"tasks": with_named_task(c, replace(task, pull_request=_ended_pull_request(task, PullState.MERGED)))}
-    return {"tasks": _with_task_declined(c, PullState.MERGED)}
+        return {"tasks": replace_named_task(c, replace(task, pull_request=_end_pull_request(task, PullState.MERGED)))}
+    return {"tasks": _decline(c, PullState.MERGED)}
 
 
-def _with_task_declined(c: Context, pull_state: PullState) -> Tasks:
+def _decline(c: Context, pull_state: PullState) -> Tasks:
     """Return the board on which the named task is stuck. A running attempt ends, and later ones get the reason."""
-    task, sent = named_task(c), c.inputs
+    task, sent = get_named_task(c), c.inputs
     declined = replace(
-        stopping.stopped(task, WaitCause.DECLINED, sent.reason, c.now_ms),
-        authors=authors_with_owner(task),
-        reasons=reasons_with(task, sent.reason),
-        pull_request=_ended_pull_request(task, pull_state),
-        handled=forge_events.handled_with(task, sent.events),
+        stopping.stop(task, WaitCause.DECLINED, sent.reason, c.now_ms),
+        authors=list_authors(task),
+        reasons=append_reason(task, sent.reason),
+        pull_request=_end_pull_request(task, pull_state),
+        handled=forge_events.add_handled_events(task, sent.events),
     )
-    return attempts.with_attempt_interrupted(c, declined, "its pull request was closed")
+    return attempts.interrupt_attempt(c, declined, "its pull request was closed")
 
 
 @effect
 def record_forge_merge(c: Context) -> Mapping[str, Any]:
     """Record the task as merged, with the submission that its pull request had. End its attempt, if there is one."""
-    task, sent = named_task(c), c.inputs
-    pull = _ended_pull_request(task, PullState.MERGED)
+    task, sent = get_named_task(c), c.inputs
+    pull = _end_pull_request(task, PullState.MERGED)
     merged = replace(
-        moved_to(task, "MERGED", c.now_ms),
+        move_to_state(task, "MERGED", c.now_ms),
         merged=sent.merged,
         commit=pull.commit,
         pull_request=pull,
@@ -297,9 +297,9 @@ def record_forge_merge(c: Context) -> Mapping[str, Any]:
     )
     if task.commit != pull.commit:  # the verdicts and the signature belong to a later submission
         merged = replace(merged, verdicts={}, signature=UNSET)
-    return {"tasks": attempts.with_attempt_interrupted(c, merged, f"pull request {sent.number} was merged")}
+    return {"tasks": attempts.interrupt_attempt(c, merged, f"pull request {sent.number} was merged")}
 
 
-def _ended_pull_request(task: BoardTask, state: PullState) -> PullRequest:
+def _end_pull_request(task: BoardTask, state: PullState) -> PullRequest:
     assert task.pull_request, "pull_request_open has seen it"
     return replace(task.pull_request, state=state.value)

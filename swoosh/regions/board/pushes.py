@@ -16,7 +16,7 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.inputs import Inputs, Text, check_member
 from swoosh.regions.board import removal, retries
 from swoosh.regions.board.fields import Branch, check_commits
-from swoosh.regions.board.tasks import named_task, no_such_task, with_named_task
+from swoosh.regions.board.tasks import get_named_task, refuse_unknown_task, replace_named_task
 from swoosh.state import PushCause
 
 
@@ -62,7 +62,7 @@ def push_awaited(c: Context) -> Verdict:
     """Reads the task; refuses unless the named commit is its submission, and waits for its push."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(name)
+        return refuse_unknown_task(name)
     if task.awaited_push is None:
         return refused(f"task {name} is {task.state} and waits for no push; `swoosh task show {name}` says more")
     if task.commit != c.inputs.commit:
@@ -82,25 +82,25 @@ def push_permitted(c: Context) -> Verdict:
 @effect
 def allow_push(c: Context) -> Mapping[str, Any]:
     """Record that the submission may be pushed. It still needs its approval."""
-    task = named_task(c)
+    task = get_named_task(c)
     assert task.unpushed, "push_awaited has seen it"
     allowed = replace(task.unpushed, allowed=True, since_ms=c.now_ms)
-    return {"tasks": with_named_task(c, replace(task, unpushed=allowed))}
+    return {"tasks": replace_named_task(c, replace(task, unpushed=allowed))}
 
 
 @effect
 def record_push(c: Context) -> Mapping[str, Any]:
     """Record the branch. The submission can be reviewed and merged from now on."""
-    return {"tasks": with_named_task(c, replace(named_task(c), unpushed=UNSET, branch=c.inputs.branch))}
+    return {"tasks": replace_named_task(c, replace(get_named_task(c), unpushed=UNSET, branch=c.inputs.branch))}
 
 
 @effect
 def record_failed_push(c: Context) -> Mapping[str, Any]:
-    """Record why the remote has refused the push. If the work is the cause, open the task again, which costs a try."""
-    task, sent = named_task(c), c.inputs
+    """Record why the remote has refused the push. If the work is the cause, count a failure and open the task again."""
+    task, sent = get_named_task(c), c.inputs
     if sent.failed:
-        return {"tasks": removal.with_removed_tasks_kept_empty(c, with_named_task(c, retries.after_failure(c)))}
+        return {"tasks": removal.keep_removed_tasks_empty(c, replace_named_task(c, retries.reopen_after_failure(c)))}
     assert task.unpushed, "push_awaited has seen it"
     since_ms = task.unpushed.since_ms if task.unpushed.cause == PushCause.REFUSED else c.now_ms
     unpushed = replace(task.unpushed, cause=PushCause.REFUSED.value, reason=sent.reason, since_ms=since_ms)
-    return {"tasks": with_named_task(c, replace(task, unpushed=unpushed))}
+    return {"tasks": replace_named_task(c, replace(task, unpushed=unpushed))}

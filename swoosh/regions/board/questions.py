@@ -16,7 +16,7 @@ from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_distinct, check_member
 from swoosh.regions.board import attempts, usage
-from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, with_named_task
+from swoosh.regions.board.tasks import get_named_task, move_to_state, refuse_unknown_task, replace_named_task
 from swoosh.state import AgentRequest, AnsweredQuestion, BoardTask, Choice, RequestKind
 
 CHOICES_MAX = 16
@@ -38,7 +38,7 @@ def question_asked(c: Context) -> Verdict:
     """Reads the task; refuses unless it is waiting for an answer."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(name)
+        return refuse_unknown_task(name)
     if not waits_for_answer(task):
         return refused(f"task {name} is {task.state} and waits for no answer; `swoosh task show {name}` says more")
     return passed(f"task {name} waits for an answer")
@@ -52,26 +52,26 @@ def waits_for_answer(task: BoardTask) -> bool:
 @effect
 def answer_question(c: Context) -> Mapping[str, Any]:
     """Keep the question and the answer for the next attempts, and open the task. Its failures stay as they are."""
-    task, sent, rules = named_task(c), c.inputs, c.regions.tasks.rules
-    board = with_named_task(c, usage.held_to_budget(answered(task, sent.answer, c.now_ms), rules, c.now_ms))
+    task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
+    board = replace_named_task(c, usage.enforce_budget(apply_answer(task, sent.answer, c.now_ms), rules, c.now_ms))
     if sent.for_all:
-        answers = (*(rules.answers or ()), answer_for_all(_question_of(task), sent.answer))
+        answers = (*(rules.answers or ()), make_shared_answer(_get_question(task), sent.answer))
         board = replace(board, rules=replace(rules, answers=answers[-limits.ANSWERS_KEPT :]))
     return {"tasks": board}
 
 
-def answered(task: BoardTask, answer: str, now_ms: int) -> BoardTask:
+def apply_answer(task: BoardTask, answer: str, now_ms: int) -> BoardTask:
     """Return the task open again, with the answer to the question that it has waited for."""
-    answers = (*(task.answers or ()), AnsweredQuestion(_question_of(task), answer))
-    return replace(moved_to(task, "OPEN", now_ms), wait=UNSET, answers=answers[-limits.ANSWERS_KEPT :])
+    answers = (*(task.answers or ()), AnsweredQuestion(_get_question(task), answer))
+    return replace(move_to_state(task, "OPEN", now_ms), wait=UNSET, answers=answers[-limits.ANSWERS_KEPT :])
 
 
-def answer_for_all(question: str, answer: str) -> AnsweredQuestion:
+def make_shared_answer(question: str, answer: str) -> AnsweredQuestion:
     """Return an answer as the board's rules store it. They keep only the start of a long question."""
     return AnsweredQuestion(question[: attempts.REASON_CHARS_KEPT], answer)
 
 
-def _question_of(task: BoardTask) -> str:
+def _get_question(task: BoardTask) -> str:
     assert task.wait, "a guard has seen that the task waits for an answer"
     return task.wait.reason
 
@@ -105,11 +105,11 @@ class NewRequest(Inputs, frozen=True):
 @effect
 def record_request(c: Context) -> Mapping[str, Any]:
     """Keep the request until the next one comes or the attempt ends."""
-    task, sent = named_task(c), c.inputs
+    task, sent = get_named_task(c), c.inputs
     choices = tuple(Choice(each.id, each.label, each.allows) for each in sent.choices)
     number = task.request.number + 1 if task.request else 1
     request = AgentRequest(number, sent.kind, sent.text, sent.detail, choices, c.now_ms)
-    return {"tasks": with_named_task(c, replace(task, request=request))}
+    return {"tasks": replace_named_task(c, replace(task, request=request))}
 
 
 @inputs
@@ -128,7 +128,7 @@ def request_open(c: Context) -> Verdict:
     was not offered."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(sent.task)
+        return refuse_unknown_task(sent.task)
     request = task.open_request
     if request is None or (task.claims, request.number) != (sent.attempt, sent.number):
         return refused(f"the agent no longer waits for this answer; `swoosh task show {sent.task}` says more")
@@ -141,6 +141,6 @@ def request_open(c: Context) -> Verdict:
 @effect
 def answer_request(c: Context) -> Mapping[str, Any]:
     """Record the answer, which the agent reads from the board."""
-    task = named_task(c)
+    task = get_named_task(c)
     assert task.request, "request_open has seen it"
-    return {"tasks": with_named_task(c, replace(task, request=replace(task.request, answer=c.inputs.answer)))}
+    return {"tasks": replace_named_task(c, replace(task, request=replace(task.request, answer=c.inputs.answer)))}

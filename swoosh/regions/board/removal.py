@@ -2,7 +2,7 @@
 
 A removed task is never opened again, since no agent could know what to do. So a step about one task either needs an
 unfinished one, or has the guard ``task_kept``. An effect that may change other tasks too passes its result through
-``with_removed_tasks_kept_empty``.
+``keep_removed_tasks_empty``.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.hlc import time_text
 from swoosh.inputs import Inputs, check_distinct
 from swoosh.regions.board.fields import check_ids
-from swoosh.regions.board.tasks import no_such_task, with_tasks
+from swoosh.regions.board.tasks import refuse_unknown_task, replace_tasks
 from swoosh.removed_tasks import refusal_text, remains
 from swoosh.state import BoardTask, Tasks
 
@@ -39,8 +39,8 @@ class OldTasks(Inputs, frozen=True):
 
 def removable(board: Tasks) -> Iterator[tuple[str, BoardTask]]:
     """Yield the tasks that may be removed once their ``since_ms`` is older than the period. This skips the others."""
-    answered = _named_in_rebuild_answers(board)
-    return (each for each in board.entries.where(_has_ended) if not _why_still_needed(*each, board, answered))
+    answered = _list_tasks_with_rebuild_answers(board)
+    return (each for each in board.entries.where(_has_ended) if not _describe_remaining_need(*each, board, answered))
 
 
 def _has_ended(task: BoardTask) -> bool:
@@ -48,13 +48,13 @@ def _has_ended(task: BoardTask) -> bool:
     return not task.removed and (task.is_finished or (task.is_completed_by_caller and not task.commit))
 
 
-def _named_in_rebuild_answers(board: Tasks) -> set[str]:
+def _list_tasks_with_rebuild_answers(board: Tasks) -> set[str]:
     """Return the tasks about which a person has decided for the next rebuild of the target."""
     following = board.queue.following if board.queue else None
     return {each.task for each in following.answers} if following else set()
 
 
-def _why_still_needed(name: str, task: BoardTask, board: Tasks, answered: set[str]) -> str | None:
+def _describe_remaining_need(name: str, task: BoardTask, board: Tasks, answered: set[str]) -> str | None:
     """Say why a task that has ended must stay whole for now. Return None if it need not."""
     if task.open_pull_request:
         return "its pull request is open"
@@ -74,14 +74,14 @@ def tasks_expired(c: Context) -> Verdict:
         return refused(f"{c.project} keeps everything; an admin can set a period with `swoosh retention`")
     if policy.archive and not c.inputs.archived:
         return refused(f"the tasks of {c.project} must be archived before they are removed")
-    answered = _named_in_rebuild_answers(board)
+    answered = _list_tasks_with_rebuild_answers(board)
     for name in c.inputs.tasks:
         task = board.entries.get(name)
         if task is None:
-            return no_such_task(name)
+            return refuse_unknown_task(name)
         if not _has_ended(task):
             return refused(f"task {name} is {'already removed' if task.removed else f'{task.state}, and not finished'}")
-        if why := _why_still_needed(name, task, board, answered):
+        if why := _describe_remaining_need(name, task, board, answered):
             return refused(f"task {name} stays, because {why}")
         if task.since_ms + policy.period_ms > c.now_ms:
             return refused(f"task {name} stays until {time_text(task.since_ms + policy.period_ms)}")
@@ -92,7 +92,7 @@ def tasks_expired(c: Context) -> Verdict:
 def remove_tasks(c: Context) -> Mapping[str, Any]:
     """Keep only the ids, outcomes and commits of the tasks."""
     board = c.regions.tasks
-    return {"tasks": with_tasks(board, ((name, remains(board.entries[name])) for name in c.inputs.tasks))}
+    return {"tasks": replace_tasks(board, ((name, remains(board.entries[name])) for name in c.inputs.tasks))}
 
 
 # --- removed tasks stay removed ---------------------------------------------------------------------------------------
@@ -108,7 +108,7 @@ def task_kept(c: Context) -> Verdict:
     return passed("no removed task is named")
 
 
-def with_removed_tasks_kept_empty(c: Context, board: Tasks) -> Tasks:
+def keep_removed_tasks_empty(c: Context, board: Tasks) -> Tasks:
     """Return the board that an effect has made, without any text that it gave to removed tasks. A removed task that
     the effect has opened is dropped instead."""
     emptied = [
@@ -116,4 +116,4 @@ def with_removed_tasks_kept_empty(c: Context, board: Tasks) -> Tasks:
         for name, task in board.entries.changes_since(c.regions.tasks.entries)
         if task and task.removed
     ]
-    return with_tasks(board, emptied)
+    return replace_tasks(board, emptied)

@@ -1,8 +1,9 @@
-"""Opens a task again after its merge has failed or because a person wants it, and limits the retries that cost no try.
+"""Opens a task again after its merge has failed or because a person wants it, and limits free retries.
 
-A conflict costs a try only if an earlier attempt has had the same one. That attempt was told what to resolve, so a
-target that keeps moving is not the cause. After ``FREE_RETRIES_MAX`` retries of any kind that cost no try, a task waits
-for a person.
+A retry is free if it does not count as a failure. After ``FREE_RETRIES_MAX`` of them, a task waits for a person.
+
+A conflict counts as a failure only if an earlier attempt has had the same one. That attempt was told what to resolve,
+so a target that keeps moving is not the cause.
 """
 
 from __future__ import annotations
@@ -20,14 +21,14 @@ from swoosh.inputs import Inputs, Text, check_member
 from swoosh.regions.board import attempts, removal, usage
 from swoosh.regions.board.fields import check_commits, check_ids
 from swoosh.regions.board.tasks import (
-    authors_with_owner,
-    latest,
-    named_task,
-    no_such_task,
-    reopened,
-    with_failure,
-    with_named_task,
-    with_tasks,
+    count_failure,
+    get_named_task,
+    keep_latest,
+    list_authors,
+    refuse_unknown_task,
+    reopen,
+    replace_named_task,
+    replace_tasks,
 )
 from swoosh.state import BoardTask, ConflictCause, ConflictSource, Tasks, Wait, WaitCause
 
@@ -78,7 +79,7 @@ def task_reopenable(c: Context) -> Verdict:
     one."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(sent.task)
+        return refuse_unknown_task(sent.task)
     if sent.commit and (task.state, task.commit) != ("ACCEPTED", sent.commit):
         return refused(f"task {sent.task} is {task.state}; it is not {sent.commit} that awaits its merge")
     if task.state in ("OPEN", "CLAIMED"):
@@ -95,74 +96,77 @@ def reopen_task_v3(c: Context) -> Mapping[str, Any]:
     """
     sent = c.inputs
     if sent.conflict:
-        return {"tasks": with_named_task(c, _after_conflict(c))}
+        return {"tasks": replace_named_task(c, _reopen_after_conflict(c))}
     if not sent.failed:
-        return {"tasks": with_named_task(c, _after_retry(c))}
-    board = with_named_task(c, after_failure(c))
+        return {"tasks": replace_named_task(c, _reopen_for_retry(c))}
+    board = replace_named_task(c, reopen_after_failure(c))
     if sent.fails_with in board.entries and sent.fails_with != sent.task:
-        board = removal.with_removed_tasks_kept_empty(c, _with_failing_pair(board, sent.task, sent.fails_with))
+        board = removal.keep_removed_tasks_empty(c, _link_failing_tasks(board, sent.task, sent.fails_with))
     return {"tasks": board}
 
 
-def _after_conflict(c: Context) -> BoardTask:
-    """Return the named task after its submission has conflicted. A conflict that it has had before costs a try."""
-    task, sent, rules = named_task(c), c.inputs, c.regions.tasks.rules
+def _reopen_after_conflict(c: Context) -> BoardTask:
+    """Return the named task after its submission has conflicted. A repeated conflict counts as a failure."""
+    task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
     source = ConflictSource(sent.cause, sent.against) if sent.cause else UNSET
     is_repeated = bool(source) and any(each.conflict == source for each in task.attempts or ())
     records = tuple(
         replace(each, conflict=source) if (each.role, each.number) == ("work", task.claims) else each
-        for each in attempts.attempts_after_rejection(task, "failed" if is_repeated else "conflict", sent.reason) or ()
+        for each in attempts.mark_last_attempt(task, "failed" if is_repeated else "conflict", sent.reason) or ()
     )
-    opened = reopened_for_next_attempt(task, sent.reason, c.now_ms)
+    opened = reopen_for_next_attempt(task, sent.reason, c.now_ms)
     opened = replace(opened, attempts=records or UNSET, conflicts=sent.files or UNSET)
     if is_repeated:
-        return usage.held_to_budget(with_failure(opened, rules), rules, c.now_ms)
+        return usage.enforce_budget(count_failure(opened, rules), rules, c.now_ms)
     waiting = replace(opened, wait=Wait("conflict", sent.reason))
-    return with_free_retry(usage.held_to_budget(waiting, rules, c.now_ms), sent.reason)
+    return count_free_retry(usage.enforce_budget(waiting, rules, c.now_ms), sent.reason)
 
 
-def _after_retry(c: Context) -> BoardTask:
-    """Return the named task open again at no cost. An operator also gives it back its tries and its free retries, and
-    gives a stuck or finished task a new budget if it has spent its own."""
-    task, rules = named_task(c), c.regions.tasks.rules
-    opened = replace(reopened_for_next_attempt(task, c.inputs.reason, c.now_ms), wait=UNSET)
+def _reopen_for_retry(c: Context) -> BoardTask:
+    """Return the named task open again, without a further failure.
+
+    If an operator signs, its counts of failures and of free retries start over. A stuck or finished task then also gets
+    a new budget if it has spent its own.
+    """
+    task, rules = get_named_task(c), c.regions.tasks.rules
+    opened = replace(reopen_for_next_attempt(task, c.inputs.reason, c.now_ms), wait=UNSET)
     if signed_by_operator(c):
         opened = replace(opened, failures=0, free_retries=UNSET)
         if (task.state == "STUCK" or task.is_finished) and task.used and budgets.task_spent(rules, task):
             opened = replace(opened, budget_start=task.used.usage)
-    return usage.held_to_budget(opened, rules, c.now_ms)
+    return usage.enforce_budget(opened, rules, c.now_ms)
 
 
-def after_failure(c: Context) -> BoardTask:
-    """Return the named task after its submission has failed for the step's reason. That costs a try."""
-    task, reason, rules = named_task(c), c.inputs.reason, c.regions.tasks.rules
+def reopen_after_failure(c: Context) -> BoardTask:
+    """Return the named task open again or stuck, after its submission has failed for the step's reason."""
+    task, reason, rules = get_named_task(c), c.inputs.reason, c.regions.tasks.rules
     failed = replace(
-        with_failure(reopened_for_next_attempt(task, reason, c.now_ms), rules),
-        attempts=attempts.attempts_after_rejection(task, "failed", reason),
+        count_failure(reopen_for_next_attempt(task, reason, c.now_ms), rules),
+        attempts=attempts.mark_last_attempt(task, "failed", reason),
         wait=UNSET,
     )
-    return usage.held_to_budget(failed, rules, c.now_ms)
+    return usage.enforce_budget(failed, rules, c.now_ms)
 
 
-def _with_failing_pair(board: Tasks, one: str, other: str) -> Tasks:
+def _link_failing_tasks(board: Tasks, one: str, other: str) -> Tasks:
     """Return the board in which each of the two tasks names the other as one that it fails with."""
     for name, partner in (one, other), (other, one):
         task = board.entries[name]
-        partners = latest(task.fails_with or (), [partner], limits.CONFLICTS_KEPT)
-        board = with_tasks(board, [(name, replace(task, fails_with=partners))])
+        partners = keep_latest(task.fails_with or (), [partner], limits.CONFLICTS_KEPT)
+        board = replace_tasks(board, [(name, replace(task, fails_with=partners))])
     return board
 
 
-def reopened_for_next_attempt(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
+def reopen_for_next_attempt(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
     """Return the task open again, with its owner among its authors. If it has an unmerged submission, the next attempt
     continues that, and so gets its summary."""
     is_continued = task.state in ("DONE", "ACCEPTED") and task.commit and task.note
     summary = task.note if is_continued else task.earlier_summary
-    return replace(reopened(task, reason, now_ms), authors=authors_with_owner(task), earlier_summary=summary)
+    return replace(reopen(task, reason, now_ms), authors=list_authors(task), earlier_summary=summary)
 
 
-def with_free_retry(task: BoardTask, reason: str) -> BoardTask:
-    """Count a retry that has cost no try, if the task is open. After the last one, the task waits for a person.
+def count_free_retry(task: BoardTask, reason: str) -> BoardTask:
+    """Count a free retry, if the task is open. After the last one, the task waits for a person.
 
     The count then starts over, so that every way of opening the task again gives it all its free retries.
     """

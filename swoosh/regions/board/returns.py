@@ -1,13 +1,13 @@
 """Ends a claim without a submission. What becomes of the task depends on the outcome of the attempt.
 
-    outcome       the task is then                                  costs a try
+    outcome       the task is then                                  counts as a failure
     failed        OPEN, or STUCK after its last try                 yes
     blocked       OPEN, and waits for merges or for named tasks     no
     question      STUCK until a person answers                      no
     unavailable   OPEN                                              no
     interrupted   OPEN                                              only if its lease is lost again and again
 
-The outcomes that cost no try are limited too; see retries.py.
+The outcomes that do not count as a failure are limited too; see retries.py.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ from swoosh.inputs import Count, Inputs, Text, check_member
 from swoosh.regions.board import attempts, dependencies, retries, usage
 from swoosh.regions.board.fields import AFTER_MAX, Amount, check_ids
 from swoosh.regions.board.tasks import (
-    authors_with_owner,
-    named_task,
-    no_such_task,
-    reopened,
-    with_failure,
-    with_tasks,
+    count_failure,
+    get_named_task,
+    list_authors,
+    refuse_unknown_task,
+    reopen,
+    replace_tasks,
 )
 from swoosh.state import Attempt, AttemptCause, Wait
 
 LOST_LEASES_FREE = 2
-"""A task may lose its agent this often in a row before that costs a try. The task itself may be what crashes it."""
+"""A task may lose its agent this often in a row before that is a failure. The task may be what crashes the agent."""
 _OUTCOMES = ("failed", "blocked", "question", "unavailable", "interrupted")
 _SHARED_CAUSES = (AttemptCause.LOGIN, AttemptCause.LIMIT, AttemptCause.OUTAGE, AttemptCause.BUDGET, AttemptCause.PAUSE)
 """These affect every task alike. If they used up free retries, they would make the whole board stuck."""
@@ -75,7 +75,7 @@ def task_returnable(c: Context) -> Verdict:
     """Reads the claim and the time; refuses unless its owner or an operator signs, or the claim has expired."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(name)
+        return refuse_unknown_task(name)
     if task.state != "CLAIMED":
         return refused(f"task {name} is {task.state}; only a claimed task can be given back")
     if task.owner == c.principal:
@@ -93,66 +93,67 @@ def task_returnable(c: Context) -> Verdict:
 def return_task_v3(c: Context) -> Mapping[str, Any]:
     """Record the attempt, and open the task again. It waits for a person instead if its agent has asked a question, or
     if its tries, its budget or its free retries are used up."""
-    task, sent, rules = named_task(c), c.inputs, c.regions.tasks.rules
-    outcome, cause = _outcome_and_cause(c)
-    attempt = attempts.record_of_claim(c, outcome, cause=cause, reason=sent.reason)
-    costs_try = outcome == "failed" or _leases_lost_in_a_row(attempts.attempts_with(task, attempt)) > LOST_LEASES_FREE
+    task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
+    outcome, cause = _decide_outcome_and_cause(c)
+    attempt = attempts.make_attempt_record(c, outcome, cause=cause, reason=sent.reason)
+    leases_lost = _count_leases_lost_in_a_row(attempts.append_attempt(task, attempt))
+    is_failure = outcome == "failed" or leases_lost > LOST_LEASES_FREE
 
-    returned = replace(reopened(task, sent.reason, c.now_ms), authors=_remaining_authors(c))
-    if costs_try:
-        returned = with_failure(returned, rules)
+    returned = replace(reopen(task, sent.reason, c.now_ms), authors=_list_remaining_authors(c))
+    if is_failure:
+        returned = count_failure(returned, rules)
     if outcome in ("blocked", "question", "unavailable"):
         returned = replace(returned, wait=Wait(outcome, sent.reason, sent.until_merges, sent.until_ms))
     if outcome == "blocked":
-        returned = replace(returned, after=_dependencies_with_needs(c))
+        returned = replace(returned, after=_add_needed_dependencies(c))
     if outcome == "question":
         returned = replace(returned, state="STUCK", reasons=task.reasons)
     # If the heartbeats have already spent the budget, the task's `wait` gives the figure that they have reported.
-    returned = usage.held_to_budget(returned, rules, c.now_ms)
-    board = attempts.with_attempt_ended(c, returned, attempt, sent.attempt)
+    returned = usage.enforce_budget(returned, rules, c.now_ms)
+    board = attempts.end_attempt(c, returned, attempt, sent.attempt)
 
     is_reported = sent.outcome and c.principal == task.owner  # a plain return may be repeated at will
-    if not costs_try and (cause == AttemptCause.LEASE or (is_reported and cause not in _SHARED_CAUSES)):
-        board = with_tasks(board, [(sent.task, retries.with_free_retry(board.entries[sent.task], sent.reason))])
+    if not is_failure and (cause == AttemptCause.LEASE or (is_reported and cause not in _SHARED_CAUSES)):
+        board = replace_tasks(board, [(sent.task, retries.count_free_retry(board.entries[sent.task], sent.reason))])
     return {"tasks": board}
 
 
-def _outcome_and_cause(c: Context) -> tuple[str, str]:
+def _decide_outcome_and_cause(c: Context) -> tuple[str, str]:
     """Return the outcome and the cause of the attempt that ends now. Only its owner and operators are believed."""
-    sent, is_owner = c.inputs, c.principal == named_task(c).owner
+    sent, is_owner = c.inputs, c.principal == get_named_task(c).owner
     if not is_owner and not signed_by_operator(c):
         return "interrupted", "lease"
     outcome = sent.outcome or ("failed" if sent.failed else "interrupted")
     return outcome, sent.cause or ("stopped" if outcome == "interrupted" and not is_owner else "")
 
 
-def _leases_lost_in_a_row(records: tuple[Attempt, ...]) -> int:
+def _count_leases_lost_in_a_row(records: tuple[Attempt, ...]) -> int:
     """Count how many of the latest attempts in a row have lost their lease."""
     lost = [(each.outcome, each.cause) == ("interrupted", "lease") for each in records if each.role == "work"]
     return next((count for count, is_lost in enumerate(reversed(lost)) if not is_lost), len(lost))
 
 
-def _remaining_authors(c: Context) -> dict[str, int] | UnsetType:
+def _list_remaining_authors(c: Context) -> dict[str, int] | UnsetType:
     """Return the task's authors after this attempt. Its owner is not one if it has written nothing, now or earlier.
 
     An owner that gives the task back without reporting anything has written nothing. That is all that older programs
     can say, while the agents that SWOOSH starts always report.
     """
-    task, sent = named_task(c), c.inputs
+    task, sent = get_named_task(c), c.inputs
     if sent.attempt is not None:
         wrote_nothing = not sent.attempt.wrote
     else:
         has_reported = sent.outcome or sent.failed or task.so_far
         wrote_nothing = c.principal == task.owner and c.principal in (task.authors or ()) and not has_reported
-    authors = dict(authors_with_owner(task) or {})
+    authors = dict(list_authors(task) or {})
     if wrote_nothing and authors[task.owner] == task.claims:
         del authors[task.owner]
     return authors or UNSET
 
 
-def _dependencies_with_needs(c: Context) -> tuple[str, ...]:
+def _add_needed_dependencies(c: Context) -> tuple[str, ...]:
     """Return the task's dependencies and those that its attempt needs, without unknown tasks and without cycles."""
-    tasks, after = c.regions.tasks.entries, named_task(c).after
+    tasks, after = c.regions.tasks.entries, get_named_task(c).after
     for name in c.inputs.needs:
         if name in tasks and name not in after and not dependencies.depends_on(tasks, name, c.inputs.task):
             after = (*after, name)

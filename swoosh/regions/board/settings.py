@@ -31,7 +31,7 @@ class BoardRules(Inputs, frozen=True):
 def set_task_rules_v2(c: Context) -> Mapping[str, Any]:
     """Replace the five rules that this step knows, and keep the others. Tasks keep the verdicts they have."""
     board = c.regions.tasks
-    return {"tasks": _with_rules(board, replace(board.rules, **asdict(c.inputs)))}
+    return {"tasks": _replace_rules(board, replace(board.rules, **asdict(c.inputs)))}
 
 
 class ProjectAnswer(Inputs, frozen=True):
@@ -66,11 +66,13 @@ def change_task_rules(c: Context) -> Mapping[str, Any]:
     board, sent = c.regions.tasks, asdict(c.inputs)
     changes = {name: UNSET if value in (None, "", ()) else value for name, value in sent.items() if value is not UNSET}
     if c.inputs.answers:
-        changes["answers"] = tuple(questions.answer_for_all(each.question, each.answer) for each in c.inputs.answers)
-    return {"tasks": _with_rules(board, replace(board.rules, **changes))}
+        changes["answers"] = tuple(
+            questions.make_shared_answer(each.question, each.answer) for each in c.inputs.answers
+        )
+    return {"tasks": _replace_rules(board, replace(board.rules, **changes))}
 
 
-def _with_rules(board: Tasks, rules: TaskRules) -> Tasks:
+def _replace_rules(board: Tasks, rules: TaskRules) -> Tasks:
     """Return the board with other rules. If its commands change, forget the running check and the target's failure."""
     if board.queue and rules.check_hash != board.rules.check_hash:
         board = replace(board, queue=replace(board.queue, running=None, target_failure=""))

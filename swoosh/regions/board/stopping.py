@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Inputs, Text
 from swoosh.regions.board import attempts
-from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, without_owner
+from swoosh.regions.board.tasks import clear_owner, get_named_task, move_to_state, refuse_unknown_task
 from swoosh.state import AgentPause, BoardTask, Wait, WaitCause
 
 # --- pausing all agents -----------------------------------------------------------------------------------------------
@@ -66,7 +66,7 @@ def task_stoppable(c: Context) -> Verdict:
     """Reads the task; refuses unless it is open or being worked on."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(name)
+        return refuse_unknown_task(name)
     if task.state not in ("OPEN", "CLAIMED"):
         return refused(f"task {name} is {task.state}; only an open or claimed task can be stopped")
     return passed(f"task {name} is {task.state}")
@@ -74,14 +74,14 @@ def task_stoppable(c: Context) -> Verdict:
 
 @effect
 def stop_task(c: Context) -> Mapping[str, Any]:
-    """End the attempt, if there is one, and let the task wait for a person. That costs no try."""
-    task = stopped(named_task(c), WaitCause.STOPPED, c.inputs.reason, c.now_ms)
-    return {"tasks": attempts.with_attempt_interrupted(c, task, c.inputs.reason)}
+    """End the attempt, if there is one, and let the task wait for a person. That does not count as a failure."""
+    task = stop(get_named_task(c), WaitCause.STOPPED, c.inputs.reason, c.now_ms)
+    return {"tasks": attempts.interrupt_attempt(c, task, c.inputs.reason)}
 
 
-def stopped(task: BoardTask, cause: WaitCause, reason: str, now_ms: int) -> BoardTask:
+def stop(task: BoardTask, cause: WaitCause, reason: str, now_ms: int) -> BoardTask:
     """Return the task stuck and without an owner."""
-    return replace(without_owner(moved_to(task, "STUCK", now_ms)), wait=Wait(cause.value, reason))
+    return replace(clear_owner(move_to_state(task, "STUCK", now_ms)), wait=Wait(cause.value, reason))
 
 
 # --- dropping a task --------------------------------------------------------------------------------------------------
@@ -104,7 +104,7 @@ def task_unfinished(c: Context) -> Verdict:
     """Reads the task; refuses if it was merged or dropped."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(name)
+        return refuse_unknown_task(name)
     if task.state in ("MERGED", "DROPPED"):
         return refused(f"task {name} is already {task.state}")
     return passed(f"task {name} is {task.state}")
@@ -113,10 +113,10 @@ def task_unfinished(c: Context) -> Verdict:
 @effect
 def drop_task_v2(c: Context) -> Mapping[str, Any]:
     """Drop the task, and end its attempt if there is one. No other task waits for it any more."""
-    task = dropped(named_task(c), c.inputs.reason, c.now_ms)
-    return {"tasks": attempts.with_attempt_interrupted(c, task, c.inputs.reason)}
+    task = drop(get_named_task(c), c.inputs.reason, c.now_ms)
+    return {"tasks": attempts.interrupt_attempt(c, task, c.inputs.reason)}
 
 
-def dropped(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
+def drop(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
     """Return the task dropped, with the reason as its note."""
-    return replace(moved_to(task, "DROPPED", now_ms), note=reason, expires_ms=0)
+    return replace(move_to_state(task, "DROPPED", now_ms), note=reason, expires_ms=0)

@@ -1,4 +1,4 @@
-"""Takes the work that an agent hands in. The task then awaits its verdicts, if it needs any.
+"""Takes the work that an agent submits. The task then awaits its verdicts, if it needs any.
 
 Findings and test runs only inform, so no guard reads them. Their kinds and outcomes may be any word, so that a later
 release can add one without a new statechart.
@@ -21,7 +21,7 @@ from swoosh.hashing import is_hex
 from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_distinct
 from swoosh.regions.board import attempts, goals, pushes
 from swoosh.regions.board.fields import Amount, Branch, Source, check_commits, check_signature
-from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, with_named_task
+from swoosh.regions.board.tasks import get_named_task, move_to_state, refuse_unknown_task, replace_named_task
 from swoosh.state import BoardTask, EvidenceRun, Finding, PushCause, Unpushed
 
 NOTES_MAX = 16
@@ -49,7 +49,7 @@ class TaskWork(Inputs, frozen=True):
             raise ValueError("commit: name the commit with the work, or give the address of the result as evidence")
 
 
-def _with_work(task: BoardTask, work: TaskWork) -> BoardTask:
+def _replace_work(task: BoardTask, work: TaskWork) -> BoardTask:
     """Return the task with new work, and without the lease and the results that belong to earlier work."""
     return replace(
         task,
@@ -128,7 +128,7 @@ def proposal_fits(c: Context) -> Verdict:
         return passed("no tasks are proposed")
     if not task.goal or sent.commit:
         return refused(f"only a goal proposes tasks, and it has no commit; submit work on {sent.task} without them")
-    return goals.can_add_plan(c, sent.proposal)
+    return goals.require_plan_fits(c, sent.proposal)
 
 
 @effect
@@ -138,12 +138,12 @@ def finish_task_with_evidence(c: Context) -> Mapping[str, Any]:
     A submission with holds always waits for a person. A proposed plan is held too, unless its goal accepts plans
     unreviewed. In that case its tasks are added now.
     """
-    task, sent = named_task(c), c.inputs
-    plan = goals.stored_plan(sent.proposal)
+    task, sent = get_named_task(c), c.inputs
+    plan = goals.convert_drafts(sent.proposal)
     holds = (PLAN_HOLD, *sent.holds) if plan and task.goal and not task.goal.auto_accept else sent.holds
     is_accepted = not holds and (plan or not c.regions.tasks.rules.approvals)
     submitted = replace(
-        _with_work(moved_to(task, "ACCEPTED" if is_accepted else "DONE", c.now_ms), sent),
+        _replace_work(move_to_state(task, "ACCEPTED" if is_accepted else "DONE", c.now_ms), sent),
         holds=holds or UNSET,
         remarks=sent.remarks or UNSET,
         signature=sent.signature or UNSET,
@@ -155,9 +155,9 @@ def finish_task_with_evidence(c: Context) -> Mapping[str, Any]:
         goal=replace(task.goal, proposal=plan) if task.goal else UNSET,
         earlier_summary=UNSET,
     )
-    board = attempts.with_attempt_ended(c, submitted, attempts.record_of_claim(c, "submitted"), sent.attempt)
+    board = attempts.end_attempt(c, submitted, attempts.make_attempt_record(c, "submitted"), sent.attempt)
     if task.goal and is_accepted:
-        board = goals.with_plan_added(board, sent.task, plan, c.now_ms, by_operator=False)
+        board = goals.add_planned_tasks(board, sent.task, plan, c.now_ms, by_operator=False)
     return {"tasks": board}
 
 
@@ -177,7 +177,7 @@ def task_held_last(c: Context) -> Verdict:
     """Reads the task; refuses unless it is open, and its last claim was that of this agent."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(name)
+        return refuse_unknown_task(name)
     last = task.ended_claim
     if task.state != "OPEN" or last is None or last.owner != c.principal:
         return refused(f"task {name} is {task.state}; a late result counts only if it is open and you claimed it last")
@@ -187,15 +187,17 @@ def task_held_last(c: Context) -> Verdict:
 @effect
 def finish_task_late(c: Context) -> Mapping[str, Any]:
     """Record the work as the result of the last attempt. The task is accepted if the board needs no approvals."""
-    task = named_task(c)
+    task = get_named_task(c)
     last = task.ended_claim
     assert last is not None, "task_held_last has seen it"
     completed = replace(last, outcome="submitted", cause="", reason="", ended_ms=c.now_ms)
     submitted = replace(
-        _with_work(moved_to(task, "DONE" if c.regions.tasks.rules.approvals else "ACCEPTED", c.now_ms), c.inputs),
+        _replace_work(
+            move_to_state(task, "DONE" if c.regions.tasks.rules.approvals else "ACCEPTED", c.now_ms), c.inputs
+        ),
         owner=last.owner,
         agent=last.agent,
-        attempts=attempts.attempts_replacing(task, last, completed),
+        attempts=attempts.replace_attempt(task, last, completed),
         wait=UNSET,
         signature=UNSET,
         findings=UNSET,
@@ -203,4 +205,4 @@ def finish_task_late(c: Context) -> Mapping[str, Any]:
         base=UNSET,
         change=UNSET,
     )
-    return {"tasks": with_named_task(c, submitted)}
+    return {"tasks": replace_named_task(c, submitted)}

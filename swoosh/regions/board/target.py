@@ -17,7 +17,7 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.inputs import Count, Inputs, Text
 from swoosh.regions.board import removal, usage
 from swoosh.regions.board.fields import Commits, RequiredBranch, check_commits, check_ids
-from swoosh.regions.board.tasks import authors_with_owner, latest, moved_to, reopened, with_tasks
+from swoosh.regions.board.tasks import keep_latest, list_authors, move_to_state, reopen, replace_tasks
 from swoosh.state import BoardTask, MergeQueue
 
 
@@ -57,7 +57,7 @@ def record_target(c: Context) -> Mapping[str, Any]:
     """Record the target's commit, and the commits that others have put there."""
     board, sent = c.regions.tasks, c.inputs
     queue = board.queue or MergeQueue()
-    foreign = latest(queue.foreign, sent.foreign, limits.TARGET_COMMITS_KEPT)
+    foreign = keep_latest(queue.foreign, sent.foreign, limits.TARGET_COMMITS_KEPT)
     moved = replace(queue, branch=sent.branch, commit=sent.commit, foreign=foreign, target_failure="", resetting=False)
     return {"tasks": replace(board, queue=moved)}
 
@@ -97,17 +97,17 @@ def reset_target_v2(c: Context) -> Mapping[str, Any]:
         branch=sent.branch,
         commit=sent.commit,
         foreign=tuple(each for each in queue.foreign if each not in sent.foreign),
-        discarded=latest(queue.discarded, [sent.discarded], limits.TARGET_COMMITS_KEPT),
+        discarded=keep_latest(queue.discarded, [sent.discarded], limits.TARGET_COMMITS_KEPT),
         target_failure="",
         resetting=True,
         resets=queue.resets + 1,
     )
     lost = [
-        (name, taken_off_target(c, task, sent.reason, drop=sent.drop))
+        (name, take_off_target(c, task, sent.reason, drop=sent.drop))
         for name in sent.tasks
         if (task := board.entries.get(name)) and _may_be_on_target(task)
     ]
-    return {"tasks": removal.with_removed_tasks_kept_empty(c, with_tasks(replace(board, queue=reset), lost))}
+    return {"tasks": removal.keep_removed_tasks_empty(c, replace_tasks(replace(board, queue=reset), lost))}
 
 
 def _may_be_on_target(task: BoardTask) -> bool:
@@ -116,10 +116,10 @@ def _may_be_on_target(task: BoardTask) -> bool:
     return task.state == "MERGED" or (task.state == "ACCEPTED" and bool(task.commit))
 
 
-def taken_off_target(c: Context, task: BoardTask, reason: str, *, drop: bool) -> BoardTask:
+def take_off_target(c: Context, task: BoardTask, reason: str, *, drop: bool) -> BoardTask:
     """Return a task whose work the target has lost. It is dropped, or else open again with all its tries."""
     task = replace(task, merged="", checks=UNSET, check_failure=UNSET, conflicts=UNSET)
     if drop:
-        return replace(moved_to(task, "DROPPED", c.now_ms), note=reason)
-    opened = replace(reopened(task, reason, c.now_ms), failures=0, authors=authors_with_owner(task))
-    return usage.held_to_budget(opened, c.regions.tasks.rules, c.now_ms)
+        return replace(move_to_state(task, "DROPPED", c.now_ms), note=reason)
+    opened = replace(reopen(task, reason, c.now_ms), failures=0, authors=list_authors(task))
+    return usage.enforce_budget(opened, c.regions.tasks.rules, c.now_ms)

@@ -12,60 +12,60 @@ from swoosh.catalog import Context, Verdict, refused
 from swoosh.state import BoardTask, TaskRules, Tasks
 
 
-def no_such_task(name: str) -> Verdict:
+def refuse_unknown_task(name: str) -> Verdict:
     """Refuse a step that names a task which is not on the board."""
     return refused(f"there is no task {name[:80]} on the board")
 
 
-def named_task(c: Context) -> BoardTask:
+def get_named_task(c: Context) -> BoardTask:
     """Return the task that the step names, as it was before the step. A guard must have seen that it exists."""
     return c.regions.tasks.entries[c.inputs.task]
 
 
-def with_named_task(c: Context, task: BoardTask) -> Tasks:
+def replace_named_task(c: Context, task: BoardTask) -> Tasks:
     """Return the board with this task in the place of the one that the step names."""
-    return with_tasks(c.regions.tasks, [(c.inputs.task, task)])
+    return replace_tasks(c.regions.tasks, [(c.inputs.task, task)])
 
 
-def with_tasks(board: Tasks, tasks: Iterable[tuple[str, BoardTask]]) -> Tasks:
+def replace_tasks(board: Tasks, tasks: Iterable[tuple[str, BoardTask]]) -> Tasks:
     """Return the board with these tasks, each under its id."""
     return replace(board, entries=board.entries.update(tasks))
 
 
-def moved_to(task: BoardTask, state: str, now_ms: int) -> BoardTask:
+def move_to_state(task: BoardTask, state: str, now_ms: int) -> BoardTask:
     """Return the task in another state. If its merge was delayed, that is over."""
     return replace(task, state=state, since_ms=now_ms, delay="")
 
 
-def without_owner(task: BoardTask) -> BoardTask:
+def clear_owner(task: BoardTask) -> BoardTask:
     """Return the task without its owner, and without the owner's lease and note."""
     return replace(task, owner="", agent="", expires_ms=0, note="")
 
 
-def reopened(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
+def reopen(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
     """Return the task open again and without an owner. It keeps the reason for later attempts."""
-    return replace(without_owner(moved_to(task, "OPEN", now_ms)), reasons=reasons_with(task, reason))
+    return replace(clear_owner(move_to_state(task, "OPEN", now_ms)), reasons=append_reason(task, reason))
 
 
-def reasons_with(task: BoardTask, reason: str) -> tuple[str, ...]:
+def append_reason(task: BoardTask, reason: str) -> tuple[str, ...]:
     """Return the task's latest reasons, ending with this one. A reason that is given again is kept only once."""
     others = (each for each in task.reasons if each != reason)
     return (*others, reason)[-limits.REJECTIONS_KEPT :]
 
 
-def with_failure(task: BoardTask, rules: TaskRules) -> BoardTask:
+def count_failure(task: BoardTask, rules: TaskRules) -> BoardTask:
     """Return the task with one more failure. It is stuck if that was its last try."""
     failures = task.failures + 1
     return replace(task, failures=failures, state="STUCK" if failures >= rules.tries else task.state)
 
 
-def authors_with_owner(task: BoardTask) -> dict[str, int] | UnsetType:
+def list_authors(task: BoardTask) -> dict[str, int] | UnsetType:
     """Return the task's authors, including its owner. A claim from before statechart 5 has recorded no author."""
     owner = {task.owner: task.claims} if task.owner else {}
     return owner | (task.authors or {}) or UNSET
 
 
-def latest(earlier: Iterable[str], new: Iterable[str], most: int) -> tuple[str, ...]:
+def keep_latest(earlier: Iterable[str], new: Iterable[str], most: int) -> tuple[str, ...]:
     """Return the last ``most`` of these names, newest last. A name that comes again moves to the end."""
     newest_first = dict.fromkeys(reversed([*earlier, *new]))
     return tuple(reversed(newest_first))[-most:]

@@ -16,7 +16,7 @@ from swoosh import budgets, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Inputs
 from swoosh.regions.board.fields import Amount
-from swoosh.regions.board.tasks import with_named_task, with_tasks
+from swoosh.regions.board.tasks import replace_named_task, replace_tasks
 from swoosh.state import BoardTask, Budget, TaskRules, Tasks, Usage, UsageTotal, Wait, WaitCause
 
 # --- counting ---------------------------------------------------------------------------------------------------------
@@ -36,21 +36,21 @@ class UsageReport(Inputs, frozen=True):
         return Usage(**asdict(self))
 
 
-def with_usage_added(c: Context, task: BoardTask, more: UsageTotal, used_at_ms: int) -> Tasks:
+def add_usage(c: Context, task: BoardTask, more: UsageTotal, used_at_ms: int) -> Tasks:
     """Return the board with ``task`` in the place of the named one, and with more usage.
 
     The usage is added to the task, to the project, and to the day of ``used_at_ms``. That may spend the task's budget.
     """
     board = c.regions.tasks
     charged = replace(task, used=budgets.summed([task.used or UsageTotal(), more]))
-    changed = with_named_task(c, held_to_budget(charged, board.rules, c.now_ms))
+    changed = replace_named_task(c, enforce_budget(charged, board.rules, c.now_ms))
     return replace(changed, usage=budgets.with_use(board.usage, more, used_at_ms))
 
 
 # --- budgets ----------------------------------------------------------------------------------------------------------
 
 
-def held_to_budget(task: BoardTask, rules: TaskRules, now_ms: int) -> BoardTask:
+def enforce_budget(task: BoardTask, rules: TaskRules, now_ms: int) -> BoardTask:
     """Return the task as it is, unless it is open and has spent its budget. Then it is stuck, and says why."""
     if task.state == "OPEN" and (spent := budgets.task_spent(rules, task)):
         return replace(task, state="STUCK", wait=Wait(WaitCause.BUDGET.value, spent), since_ms=now_ms)
@@ -92,20 +92,20 @@ def set_budgets(c: Context) -> Mapping[str, Any]:
     """Change the budgets that are named. Open tasks that have spent theirs wait, and those with some left go on."""
     board, sent = c.regions.tasks, c.inputs
     named = {"task_budget": sent.task, "day_budget": sent.day}
-    rules = replace(board.rules, **{name: _stored_budget(each) for name, each in named.items() if each is not UNSET})
+    rules = replace(board.rules, **{name: _convert_budget(each) for name, each in named.items() if each is not UNSET})
     used = [(name, task) for name, task in board.unfinished() if task.used]
-    changed = [(name, new) for name, task in used if (new := _under_new_budget(task, rules, c.now_ms)) != task]
-    return {"tasks": with_tasks(replace(board, rules=rules), changed)}
+    changed = [(name, new) for name, task in used if (new := _apply_new_budget(task, rules, c.now_ms)) != task]
+    return {"tasks": replace_tasks(replace(board, rules=rules), changed)}
 
 
-def _stored_budget(sent: BudgetLimits) -> Budget | UnsetType:
+def _convert_budget(sent: BudgetLimits) -> Budget | UnsetType:
     return Budget(sent.tokens, sent.cost_micros) if sent.tokens or sent.cost_micros else UNSET
 
 
-def _under_new_budget(task: BoardTask, rules: TaskRules, now_ms: int) -> BoardTask:
+def _apply_new_budget(task: BoardTask, rules: TaskRules, now_ms: int) -> BoardTask:
     waits_for_budget = task.state == "STUCK" and task.wait and task.wait.outcome == WaitCause.BUDGET
     if not waits_for_budget:
-        return held_to_budget(task, rules, now_ms)
+        return enforce_budget(task, rules, now_ms)
     if spent := budgets.task_spent(rules, task):
         return replace(task, wait=Wait(WaitCause.BUDGET.value, spent))
     return replace(task, state="OPEN", wait=UNSET, since_ms=now_ms)

@@ -18,7 +18,13 @@ from swoosh.guards import is_revoked, signed_by_operator
 from swoosh.inputs import Count, Inputs, OptionalText, Text
 from swoosh.regions.board import attempts, goals, retries, usage
 from swoosh.regions.board.fields import check_signature
-from swoosh.regions.board.tasks import moved_to, named_task, no_such_task, with_failure, with_named_task
+from swoosh.regions.board.tasks import (
+    count_failure,
+    get_named_task,
+    move_to_state,
+    refuse_unknown_task,
+    replace_named_task,
+)
 from swoosh.state import BoardTask, LineComment, PastVerdict
 from swoosh.state import Verdict as Review
 
@@ -71,7 +77,7 @@ def verdict_awaited(c: Context) -> Verdict:
     """Reads the task; refuses unless it awaits verdicts on exactly the named commit."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
-        return no_such_task(name)
+        return refuse_unknown_task(name)
     if task.state != "DONE":
         return refused(f"task {name} is {task.state}; only a task that is DONE awaits verdicts")
     if c.inputs.commit != (task.commit or task.evidence):
@@ -107,46 +113,46 @@ def plan_fits(c: Context) -> Verdict:
         return refused("only an operator's approval of a proposed plan can name other tasks; leave them out")
     if not proposal or sent.verdict != APPROVE:
         return passed("no plan is approved")
-    return goals.can_add_plan(c, sent.tasks or proposal)
+    return goals.require_plan_fits(c, sent.tasks or proposal)
 
 
 @effect
 def judge_task_v4(c: Context) -> Mapping[str, Any]:
     """Record the verdict, and forget those of revoked identities.
 
-    A rejection fails the attempt, opens the task again and costs a try. An operator's approval accepts the task, and so
+    A rejection counts the attempt as failed, and opens the task again. An operator's approval accepts the task, and so
     do enough other approvals unless the submission is held. When a goal is accepted, the tasks of its plan are added.
     """
-    task, sent, rules = named_task(c), c.inputs, c.regions.tasks.rules
+    task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
     is_operator, is_rejection = signed_by_operator(c), sent.verdict == REJECT
     verdicts = {by: review for by, review in task.verdicts.items() if not is_revoked(c, by)}
     verdicts[c.principal] = Review(sent.verdict, sent.reason, UNSET if is_rejection else sent.signature or UNSET)
-    given = replace(past_verdict(c, sent.verdict, c.principal), base=task.base, change=task.change)
-    judged = replace(task, verdicts=verdicts, past_verdicts=past_verdicts_with(task, given))
+    given = replace(make_past_verdict(c, sent.verdict, c.principal), base=task.base, change=task.change)
+    judged = replace(task, verdicts=verdicts, past_verdicts=append_past_verdict(task, given))
 
     if is_rejection:
-        judged = retries.reopened_for_next_attempt(judged, sent.reason, c.now_ms)
-        judged = replace(judged, attempts=attempts.attempts_after_rejection(task, "failed", sent.reason))
+        judged = retries.reopen_for_next_attempt(judged, sent.reason, c.now_ms)
+        judged = replace(judged, attempts=attempts.mark_last_attempt(task, "failed", sent.reason))
         if not (task.goal and is_operator):  # asking for another plan is an ordinary part of planning
-            judged = with_failure(judged, rules)
-        return {"tasks": with_named_task(c, usage.held_to_budget(judged, rules, c.now_ms))}
+            judged = count_failure(judged, rules)
+        return {"tasks": replace_named_task(c, usage.enforce_budget(judged, rules, c.now_ms))}
 
     is_accepted = is_operator or (len(verdicts) >= rules.approvals and not task.holds)
-    board = with_named_task(c, moved_to(judged, "ACCEPTED", c.now_ms) if is_accepted else judged)
+    board = replace_named_task(c, move_to_state(judged, "ACCEPTED", c.now_ms) if is_accepted else judged)
     if task.goal and is_accepted:
-        edited_plan = goals.stored_plan(sent.tasks)  # plan_fits has seen that only an operator sends one
+        edited_plan = goals.convert_drafts(sent.tasks)  # plan_fits has seen that only an operator sends one
         plan = edited_plan or task.goal.proposal
-        board = goals.with_plan_added(board, sent.task, plan, c.now_ms, by_operator=bool(edited_plan))
+        board = goals.add_planned_tasks(board, sent.task, plan, c.now_ms, by_operator=bool(edited_plan))
     return {"tasks": board}
 
 
-def past_verdict(c: Context, verdict: str, by: str) -> PastVerdict:
+def make_past_verdict(c: Context, verdict: str, by: str) -> PastVerdict:
     """Return the record of a verdict that is given now, with the step's commit, reason and comments."""
     sent = c.inputs
     comments = tuple(LineComment(**asdict(each)) for each in sent.comments)
-    return PastVerdict(named_task(c).claims, sent.commit, by, verdict, c.now_ms, sent.reason, comments)
+    return PastVerdict(get_named_task(c).claims, sent.commit, by, verdict, c.now_ms, sent.reason, comments)
 
 
-def past_verdicts_with(task: BoardTask, given: PastVerdict) -> tuple[PastVerdict, ...]:
+def append_past_verdict(task: BoardTask, given: PastVerdict) -> tuple[PastVerdict, ...]:
     """Return the latest verdicts on all of the task's submissions, ending with this one."""
     return (*(task.past_verdicts or ()), given)[-limits.VERDICTS_KEPT :]
