@@ -1,4 +1,4 @@
-# Everything a person or the CI runs. `make` alone explains itself.
+# Everything a person or the CI runs. `make` alone lists the targets, under the headings that begin with ##@.
 # Needs Python 3.11 to 3.14 and make; the rest is installed into .venv from uv.lock.
 
 SUPPORTED := (3, 11) <= sys.version_info < (3, 15)
@@ -19,72 +19,12 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # Python's container images set this. Each program would then compile SWOOSH again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help
-help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  \033[1m%-18s\033[0m %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
-
-.PHONY: install
-install: $(BIN)/uv ## Install the swoosh command for you, or for all users if you are root (PREFIX=)
-	@UV_PROJECT_ENVIRONMENT=$(PREFIX)/lib/swoosh $(BIN)/uv sync --quiet --locked --python $(PYTHON) --no-default-groups --extra otel --extra notify --no-editable \
-	  --compile-bytecode --reinstall-package swoosh
-	@mkdir -p $(PREFIX)/bin && ln -sfn ../lib/swoosh/bin/swoosh $(PREFIX)/bin/swoosh
-	@command -v swoosh >/dev/null || echo 'Type this once, and add it to your shell profile: export PATH="$(PREFIX)/bin:$$PATH"'
-
-.PHONY: venv
-venv: $(STAMP) ## Create .venv, with exactly the packages in uv.lock
-
-$(BIN)/uv:
-	@$(PYTHON) -c 'import sys; sys.exit(not $(SUPPORTED))' || \
-	  { echo "SWOOSH needs Python 3.11 to 3.14; try: make PYTHON=python3.14 $(MAKECMDGOALS)" >&2; exit 1; }
-	@echo 'The first time, this takes about a minute.'
-	@$(BIN)/python -m ensurepip >/dev/null 2>&1 || $(PYTHON) -m venv --clear .venv  # an earlier try may have left half of it
-	@$(BIN)/python -m pip install --quiet --ignore-installed uv
-
-$(STAMP): $(BIN)/uv pyproject.toml uv.lock
-	@$(BIN)/uv sync --quiet --locked --compile-bytecode
-	@touch $@
-
-.PHONY: demo
-demo: $(STAMP) ## Show the web page with scripted agents at work on a small project, until Ctrl-C
-	@$(BIN)/python -m chaos demo
-
-.PHONY: screenshots
-screenshots: $(STAMP) ## Regenerate the manual's screenshots from the demo; needs Chromium
-	@$(BIN)/python -m chaos screenshots
-
-.PHONY: demo-faults
-demo-faults: $(STAMP) ## Show agents writing a small book on three nodes, while faults are injected
-	@$(BIN)/python -m chaos book
-
-.PHONY: demo-dashboards
-demo-dashboards: $(STAMP) ## Run three busy nodes, with Prometheus alerts and Grafana dashboards if those are installed
-	@$(BIN)/python -m chaos dashboards
-
 # Each suite remembers its own failures, and FAILED=1 repeats only those.
 PYTEST = $(BIN)/python -m pytest --continue-on-collection-errors -o cache_dir=.pytest_cache/$@ \
   $(if $(FAILED),--last-failed,--cache-clear)
 # Slow tests often wait, so there are more workers than cores. The tests of a file share a worker, and so their nodes.
 USUAL_WORKERS = 3
 SLOW_TESTS = $(PYTEST) -n $(or $(WORKERS),$(USUAL_WORKERS)) --dist loadfile --ignore tests/real_agents
-
-.PHONY: test
-test: $(STAMP) ## Run the fast tests; about five minutes on two cores (FAILED=1 repeats those that failed)
-	@$(PYTEST) -n 2
-
-.PHONY: test-system
-test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and killed leaders (FAILED=1, WORKERS=)
-	@$(SLOW_TESTS) -m 'system and not extended'
-
-.PHONY: test-extended
-test-extended: USUAL_WORKERS = 0
-test-extended: $(STAMP) ## Run the tests that are too expensive for CI, one at a time (FAILED=1, WORKERS=)
-	@$(SLOW_TESTS) -m extended --ignore tests/ecosystems
-
-.PHONY: test-all
-test-all: ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, WORKERS=, AGENTS=)
-	@$(PYTHON) .ci/steps.py $(if $(FAILED),--failed) \
-	  $(foreach target,venv test-tools check check-js test test-system test-extended test-ecosystems test-agents sim,'make $(target)') \
-	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants'
 
 TOOLS       := $(HOME)/.cache/swoosh-test-tools
 NPM_INSTALL := npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix
@@ -95,17 +35,69 @@ conda_install = if command -v $1 >/dev/null || [ -x $(TOOLS)/$1/bin/$1 ]; then :
     micromamba create --quiet --yes --prefix $(TOOLS)/$1 --override-channels --channel conda-forge $2; \
   else echo "neither $1 nor micromamba is installed: the tests that need $1 are skipped" >&2; fi
 
-.PHONY: gitea
-gitea: ## Install Gitea from conda-forge for the slow suite, unless it is on PATH; needs micromamba
-	@$(call conda_install,gitea,gitea=1.25.5)
+##@ Start here
 
-.PHONY: go
-go: ## Install Go from conda-forge for the tests of the Go client, unless it is on PATH; needs micromamba
-	@$(call conda_install,go,go-nocgo=1.26.3)
+.PHONY: install
+install: $(BIN)/uv ## Install the swoosh command for you, or for all users if you are root (PREFIX=)
+	@UV_PROJECT_ENVIRONMENT=$(PREFIX)/lib/swoosh $(BIN)/uv sync --quiet --locked --python $(PYTHON) --no-default-groups --extra otel --extra notify --no-editable \
+	  --compile-bytecode --reinstall-package swoosh
+	@mkdir -p $(PREFIX)/bin && ln -sfn ../lib/swoosh/bin/swoosh $(PREFIX)/bin/swoosh
+	@command -v swoosh >/dev/null || echo 'Type this once, and add it to your shell profile: export PATH="$(PREFIX)/bin:$$PATH"'
 
-.PHONY: test-tools
-test-tools: gitea go ## Install the programs that the slow suite drives: Gitea, Go, and from npm a coding agent, an inspector of MCP servers, and axe-core
-	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.177.3 @modelcontextprotocol/inspector@1.0.5 axe-core@4.14.1
+.PHONY: demo
+demo: $(STAMP) ## Show the web page with scripted agents at work on a small project, until Ctrl-C
+	@$(BIN)/python -m chaos demo
+
+.PHONY: test
+test: $(STAMP) ## Run the fast tests; about five minutes on two cores (FAILED=1 repeats those that failed)
+	@$(PYTEST) -n 2
+
+.PHONY: format
+format: $(STAMP) ## Format the code as `make check` requires
+	@$(BIN)/ruff check --fix-only --quiet
+	@$(BIN)/ruff format --quiet
+
+.PHONY: check
+check: $(STAMP) ## Check style, types, import directions and dependencies
+	@failed=; for tool in 'ruff check' 'ruff format --check' mypy lint-imports 'deptry .'; do \
+	  echo "$$tool"; $(BIN)/$$tool || failed="$$failed, $$tool"; done; \
+	[ -z "$$failed" ] || { echo "failed:$${failed#,}" >&2; exit 1; }
+
+.PHONY: docs
+docs: $(STAMP) ## Regenerate the generated pages (statechart, configuration, facts, codes, settings, limits, metrics, openapi.json)
+	@$(BIN)/python -m docs.generate
+
+.PHONY: test-system
+test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and killed leaders (FAILED=1, WORKERS=)
+	@$(SLOW_TESTS) -m 'system and not extended'
+
+.PHONY: test-all
+test-all: ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, WORKERS=, AGENTS=)
+	@$(PYTHON) .ci/steps.py $(if $(FAILED),--failed) \
+	  $(foreach target,venv test-tools check check-js test test-system test-extended test-ecosystems test-agents sim,'make $(target)') \
+	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants'
+
+##@ More checks and tests
+
+BIOME_VERSION := 2.6.12
+BIOME         := $(TOOLS)/biome-$(BIOME_VERSION)/node_modules/.bin/biome
+
+test-agents: $(BIOME)
+
+$(BIOME):
+	@$(NPM_INSTALL) $(TOOLS)/biome-$(BIOME_VERSION) @biomejs/biome@$(BIOME_VERSION)
+
+# Biome checks imports only below the folder of its configuration, so it runs on a copy of both.
+.PHONY: check-js
+check-js: $(BIOME) ## Lint the page's JavaScript: undefined names, unused code and wrong imports; needs npm
+	@copy=$$(mktemp -d) && trap 'rm -r "$$copy"' EXIT && cp .ci/biome.json "$$copy" && \
+	  cp --parents $$(find cluster/http/static -name '*.js') "$$copy" && \
+	  cd "$$copy" && $(BIOME) lint --error-on-warnings --max-diagnostics none
+
+.PHONY: test-extended
+test-extended: USUAL_WORKERS = 0
+test-extended: $(STAMP) ## Run the tests that are too expensive for CI, one at a time (FAILED=1, WORKERS=)
+	@$(SLOW_TESTS) -m extended --ignore tests/ecosystems
 
 .PHONY: test-ecosystems
 test-ecosystems: $(STAMP) go ## Merge work in projects of uv, Poetry, pip, tox, npm, pnpm, Cargo, Go and CMake, with the real tools (FAILED=1)
@@ -117,11 +109,6 @@ test-ecosystems: $(STAMP) go ## Merge work in projects of uv, Poetry, pip, tox, 
 AGENTS ?= claude codex gemini opencode
 REAL_AGENTS = bwrap --dev-bind / / --unshare-net $(PYTEST) -m system -k '$(subst $() , or ,$(strip $(AGENTS)))'
 
-.PHONY: agent-tools
-agent-tools: $(STAMP) test-tools ## Install the real coding agents from npm (AGENTS=)
-	@for name in $(filter-out codex,$(AGENTS)); do $(NPM_INSTALL) $(TOOLS)/$$name $$($(BIN)/python -c \
-	  "from cluster.agents.adapters.registry import AGENTS; print(AGENTS['$$name'].package)") || exit 1; done
-
 .PHONY: test-agents
 test-agents: agent-tools ## Test real coding agents against a stand-in model, in a network that has only loopback (AGENTS=)
 	@$(REAL_AGENTS) tests/real_agents
@@ -131,9 +118,55 @@ test-agents-smoke: AGENTS = codex
 test-agents-smoke: agent-tools ## Run only the tests in which the real Codex takes tasks from the start to the merge
 	@$(REAL_AGENTS) tests/real_agents/test_commands.py::test_a_task_is_done_reviewed_checked_and_merged
 
+.PHONY: deploy-check
+deploy-check: $(STAMP) ## Validate each file in deploy/ with a checker for its format; says which were skipped
+	@$(BIN)/python -m pytest -q -rs -m '' tests/deploy
+
+.PHONY: compare-rules
+compare-rules: $(STAMP) ## Give the same generated logs to the last release and to this code, and compare the results; about 30 minutes (OPTIONS=--help)
+	@$(BIN)/python -m tests.replay.comparison $(OPTIONS)
+
+##@ Generated files
+
+.PHONY: scenarios
+scenarios: $(STAMP) ## Regenerate the expected output in tests/scenarios; read the diff before you commit it
+	@REWRITE=1 $(BIN)/python -m pytest -q tests/core/test_scenarios.py -k test_story
+
+.PHONY: rules
+rules: $(STAMP) ## Accept changed code in released guards and effects; only if they decide exactly as before
+	@$(BIN)/python -m tests.replay.rules
+
+.PHONY: golden
+golden: $(STAMP) ## For a release with a new statechart: freeze statechart.yaml, and record a log to replay under it
+	@$(BIN)/python -m tests.replay.record
+
+.PHONY: screenshots
+screenshots: $(STAMP) ## Regenerate the manual's screenshots from the demo; needs Chromium
+	@$(BIN)/python -m chaos screenshots
+
 .PHONY: agent-events
 agent-events: agent-tools ## Record the real agents' output again, for the fast tests; read the diff (AGENTS=)
 	@REWRITE=1 $(REAL_AGENTS) tests/real_agents/test_programs.py::test_the_events_say_what_happened
+
+.PHONY: faults
+faults: $(STAMP) ## Regenerate the manual's table of faults, by causing each on three real nodes
+	@$(BIN)/python -m chaos faults
+
+.PHONY: dashboards
+dashboards: $(STAMP) ## Regenerate the Grafana dashboards in deploy/grafana from their list of panels
+	@$(BIN)/python deploy/grafana/dashboards.py
+
+##@ More demos
+
+.PHONY: demo-faults
+demo-faults: $(STAMP) ## Show agents writing a small book on three nodes, while faults are injected
+	@$(BIN)/python -m chaos book
+
+.PHONY: demo-dashboards
+demo-dashboards: $(STAMP) ## Run three busy nodes, with Prometheus alerts and Grafana dashboards if those are installed
+	@$(BIN)/python -m chaos dashboards
+
+##@ Simulations on virtual time
 
 FROM  ?= 0
 SEEDS ?= 300
@@ -155,10 +188,6 @@ sim-members: $(STAMP) ## Simulate changes of members under all faults (FROM= SEE
 sim-members-mutants: $(STAMP) ## Check that the directed tests find a planted bug in each rule for changing members
 	@$(BIN)/python -m chaos.simulation --members mutants --seeds 0
 
-.PHONY: model
-model: $(STAMP) ## Model-check the protocol for changing members, with and without each of its rules; needs Spin
-	@$(BIN)/python -m chaos.model.check
-
 .PHONY: sim-agents
 sim-agents: $(STAMP) ## Simulate agents and mergers that crash, hang and report false results (FROM= SEEDS=)
 	@$(BIN)/python -m chaos.simulation --agents seeds --from $(FROM) --seeds $(SEEDS)
@@ -172,17 +201,15 @@ sim-hours: HOURS = 10
 sim-hours: $(STAMP) ## Simulate ten hours without faults, to see whether a node keeps growing (HOURS=)
 	@$(BIN)/python -m chaos.simulation hours --hours $(HOURS)
 
-TRANSITIONS ?= 100000
+.PHONY: model
+model: $(STAMP) ## Model-check the protocol for changing members, with and without each of its rules; needs Spin
+	@$(BIN)/python -m chaos.model.check
 
-.PHONY: growth
-growth: $(STAMP) ## Measure what a long history costs (NODES= TRANSITIONS=, or PROJECTS= to generate it)
-	@$(BIN)/python -m chaos growth --nodes $(NODES) --transitions $(TRANSITIONS) $(if $(PROJECTS),--generated $(PROJECTS))
+##@ Faults and fuzzing
 
-EACH ?= 10
-
-.PHONY: api-fuzz
-api-fuzz: $(STAMP) ## Send three nodes requests that are generated from the API description (EACH= SEED=)
-	@$(BIN)/python -m chaos fuzz --each $(EACH) $(if $(SEED),--seed $(SEED))
+.PHONY: chaos
+chaos: $(STAMP) ## Run the fault plan PLAN= on real nodes and judge the result; without PLAN, list the plans (SEED=, OPTIONS=--keep)
+	@$(BIN)/python -m chaos plans $(PLAN) $(if $(SEED),--seed $(SEED)) $(OPTIONS)
 
 HOURS ?= 2
 
@@ -190,19 +217,6 @@ HOURS ?= 2
 soak: $(STAMP) ## Run mixed load for hours, with faults injected singly and in pairs (HOURS= or MINUTES=, SEED= RELEASE= CALM=1)
 	@$(BIN)/python -m chaos soak $(if $(filter file,$(origin MINUTES)),--hours $(HOURS),--minutes $(MINUTES)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(RELEASE),--release $(RELEASE)) $(if $(CALM),--calm)
-
-SECONDS ?= 60
-
-.PHONY: fuzz
-fuzz: $(STAMP) ## Feed damaged input to each parser, guided by coverage if atheris can be installed (SECONDS= for each)
-	@$(BIN)/uv pip install --quiet --python $(BIN)/python atheris || true
-	@$(BIN)/python -m chaos.fuzz --seconds $(SECONDS)
-
-BEATS ?= 500
-
-.PHONY: beats
-beats: $(STAMP) ## Check that real nodes keep to the time windows from a real message broker (BEATS=)
-	@$(BIN)/python -m chaos beats --beats $(BEATS)
 
 FAULT ?= kill
 TIMES ?= 10
@@ -221,12 +235,33 @@ CUTS ?= 1000
 power-cuts: $(STAMP) ## Simulate power cuts of a node's disk, and check that no acknowledged write is lost (CUTS=)
 	@$(BIN)/python -m chaos power-cuts --times $(CUTS)
 
+BEATS ?= 500
+
+.PHONY: beats
+beats: $(STAMP) ## Check that real nodes keep to the time windows from a real message broker (BEATS=)
+	@$(BIN)/python -m chaos beats --beats $(BEATS)
+
+EACH ?= 10
+
+.PHONY: api-fuzz
+api-fuzz: $(STAMP) ## Send three nodes requests that are generated from the API description (EACH= SEED=)
+	@$(BIN)/python -m chaos fuzz --each $(EACH) $(if $(SEED),--seed $(SEED))
+
+SECONDS ?= 60
+
+.PHONY: fuzz
+fuzz: $(STAMP) ## Feed damaged input to each parser, guided by coverage if atheris can be installed (SECONDS= for each)
+	@$(BIN)/uv pip install --quiet --python $(BIN)/python atheris || true
+	@$(BIN)/python -m chaos.fuzz --seconds $(SECONDS)
+
 REPOSITORY ?= .
 RANGE ?= HEAD~40..HEAD
 
 .PHONY: replay
 replay: $(STAMP) ## Have scripted agents rebuild a repository's commits as tasks, in random order (REPOSITORY= RANGE= SEED=)
 	@$(BIN)/python -m chaos replay --repository "$(REPOSITORY)" --range "$(RANGE)" $(if $(SEED),--seed $(SEED))
+
+##@ Replacing WHOOSH
 
 .PHONY: rehearsal
 rehearsal: $(STAMP) ## Rehearse replacing a simulated WHOOSH, rolling back and replacing it again, while leaders are killed
@@ -240,67 +275,15 @@ whoosh-traffic: $(STAMP) ## Send 15,000 issues and 30 agents through HAProxy to 
 whoosh-councils: $(STAMP) ## Take 20 councils of WHOOSH's agents through two cycles, while leaders are killed (SIZE=small, SEED=)
 	@$(BIN)/python -m chaos whoosh-councils $(if $(SIZE),--size $(SIZE)) $(if $(SEED),--seed $(SEED))
 
-.PHONY: deploy-check
-deploy-check: $(STAMP) ## Validate each file in deploy/ with a checker for its format; says which were skipped
-	@$(BIN)/python -m pytest -q -rs -m '' tests/deploy
-
-.PHONY: check
-check: $(STAMP) ## Check style, types, import directions and dependencies
-	@failed=; for tool in 'ruff check' 'ruff format --check' mypy lint-imports 'deptry .'; do \
-	  echo "$$tool"; $(BIN)/$$tool || failed="$$failed, $$tool"; done; \
-	[ -z "$$failed" ] || { echo "failed:$${failed#,}" >&2; exit 1; }
-
-BIOME_VERSION := 2.6.12
-BIOME         := $(TOOLS)/biome-$(BIOME_VERSION)/node_modules/.bin/biome
-
-test-agents: $(BIOME)
-
-$(BIOME):
-	@$(NPM_INSTALL) $(TOOLS)/biome-$(BIOME_VERSION) @biomejs/biome@$(BIOME_VERSION)
-
-# Biome checks imports only below the folder of its configuration, so it runs on a copy of both.
-.PHONY: check-js
-check-js: $(BIOME) ## Lint the page's JavaScript: undefined names, unused code and wrong imports; needs npm
-	@copy=$$(mktemp -d) && trap 'rm -r "$$copy"' EXIT && cp .ci/biome.json "$$copy" && \
-	  cp --parents $$(find cluster/http/static -name '*.js') "$$copy" && \
-	  cd "$$copy" && $(BIOME) lint --error-on-warnings --max-diagnostics none
-
-.PHONY: chaos
-chaos: $(STAMP) ## Run the fault plan PLAN= on real nodes and judge the result; without PLAN, list the plans (SEED=, OPTIONS=--keep)
-	@$(BIN)/python -m chaos plans $(PLAN) $(if $(SEED),--seed $(SEED)) $(OPTIONS)
-
-.PHONY: format
-format: $(STAMP) ## Format the code as `make check` requires
-	@$(BIN)/ruff check --fix-only --quiet
-	@$(BIN)/ruff format --quiet
-
-.PHONY: scenarios
-scenarios: $(STAMP) ## Regenerate the expected output in tests/scenarios; read the diff before you commit it
-	@REWRITE=1 $(BIN)/python -m pytest -q tests/core/test_scenarios.py -k test_story
-
-.PHONY: golden
-golden: $(STAMP) ## For a release with a new statechart: freeze statechart.yaml, and record a log to replay under it
-	@$(BIN)/python -m tests.replay.record
-
-.PHONY: rules
-rules: $(STAMP) ## Accept changed code in released guards and effects; only if they decide exactly as before
-	@$(BIN)/python -m tests.replay.rules
-
-.PHONY: bench-core
-bench-core: $(STAMP) ## Measure the transitions per second of the pure core, without disk or network
-	@$(BIN)/python -m chaos core
+##@ Benchmarks
 
 .PHONY: bench
 bench: $(STAMP) ## Measure throughput, latency and CPU time of three real nodes, and of Restate and etcd if installed (ONLY=systems, headers, paths, callers or polls; QUICK=1)
 	@$(BIN)/python -m chaos bench $(if $(ONLY),--only $(ONLY)) $(if $(QUICK),--rounds 1 --seconds 1 --pairs 10)
 
-.PHONY: bench-browser
-bench-browser: $(STAMP) ## Measure how soon the page shows a change, and a large board, diff or transcript; needs Chromium
-	@$(BIN)/python -m chaos browser
-
-.PHONY: bench-pages
-bench-pages: $(STAMP) ## Measure how much a node slows down while 50 people look at its page
-	@$(BIN)/python -m chaos pages
+.PHONY: bench-core
+bench-core: $(STAMP) ## Measure the transitions per second of the pure core, without disk or network
+	@$(BIN)/python -m chaos core
 
 MINUTES ?= 10
 
@@ -316,17 +299,19 @@ bench-retention: $(STAMP) ## Measure whether a store levels off with a retention
 bench-floods: $(STAMP) ## Measure what a flood from one caller, project or address costs the others, with and without a limit; needs HAProxy (FLOOD= ROUNDS=)
 	@$(BIN)/python -m chaos floods $(if $(FLOOD),--flood $(FLOOD)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
-.PHONY: bench-audit
-bench-audit: $(STAMP) ## Measure how long `swoosh audit` takes to verify 10,000 merges
-	@$(BIN)/python -m chaos audit
+TRANSITIONS ?= 100000
 
-.PHONY: bench-take
-bench-take: $(STAMP) ## Measure the CPU time of `swoosh take` for 100 and 1,000 tasks, compared with `git cherry-pick`
-	@$(BIN)/python -m chaos take
+.PHONY: growth
+growth: $(STAMP) ## Measure what a long history costs (NODES= TRANSITIONS=, or PROJECTS= to generate it)
+	@$(BIN)/python -m chaos growth --nodes $(NODES) --transitions $(TRANSITIONS) $(if $(PROJECTS),--generated $(PROJECTS))
 
-.PHONY: bench-workspaces
-bench-workspaces: $(STAMP) ## Measure the time from a claim to the agent's start, compared with `git worktree add` and `npm ci` (REPOSITORY=)
-	@$(BIN)/python -m chaos workspaces $(if $(filter command,$(origin REPOSITORY)),--repository "$(REPOSITORY)")
+.PHONY: bench-browser
+bench-browser: $(STAMP) ## Measure how soon the page shows a change, and a large board, diff or transcript; needs Chromium
+	@$(BIN)/python -m chaos browser
+
+.PHONY: bench-pages
+bench-pages: $(STAMP) ## Measure how much a node slows down while 50 people look at its page
+	@$(BIN)/python -m chaos pages
 
 .PHONY: bench-agents
 bench-agents: $(STAMP) ## Measure check runs and CPU time per merged task, and tasks per hour compared with a serial queue (ROWS=)
@@ -336,23 +321,57 @@ bench-agents: $(STAMP) ## Measure check runs and CPU time per merged task, and t
 bench-scheduling: $(STAMP) ## Measure how soon simulated agents finish random task graphs, and how many conflicts file hints avoid
 	@$(BIN)/python -m chaos.bench.scheduling
 
-.PHONY: docs
-docs: $(STAMP) ## Regenerate the generated pages (statechart, configuration, facts, codes, settings, limits, metrics, openapi.json)
-	@$(BIN)/python -m docs.generate
+.PHONY: bench-workspaces
+bench-workspaces: $(STAMP) ## Measure the time from a claim to the agent's start, compared with `git worktree add` and `npm ci` (REPOSITORY=)
+	@$(BIN)/python -m chaos workspaces $(if $(filter command,$(origin REPOSITORY)),--repository "$(REPOSITORY)")
 
-.PHONY: faults
-faults: $(STAMP) ## Regenerate the manual's table of faults, by causing each on three real nodes
-	@$(BIN)/python -m chaos faults
+.PHONY: bench-take
+bench-take: $(STAMP) ## Measure the CPU time of `swoosh take` for 100 and 1,000 tasks, compared with `git cherry-pick`
+	@$(BIN)/python -m chaos take
 
-.PHONY: dashboards
-dashboards: $(STAMP) ## Regenerate the Grafana dashboards in deploy/grafana from their list of panels
-	@$(BIN)/python deploy/grafana/dashboards.py
+.PHONY: bench-audit
+bench-audit: $(STAMP) ## Measure how long `swoosh audit` takes to verify 10,000 merges
+	@$(BIN)/python -m chaos audit
+
+##@ Tools and housekeeping
+
+.PHONY: venv
+venv: $(STAMP) ## Create .venv, with exactly the packages in uv.lock
+
+$(BIN)/uv:
+	@$(PYTHON) -c 'import sys; sys.exit(not $(SUPPORTED))' || \
+	  { echo "SWOOSH needs Python 3.11 to 3.14; try: make PYTHON=python3.14 $(MAKECMDGOALS)" >&2; exit 1; }
+	@echo 'The first time, this takes about a minute.'
+	@$(BIN)/python -m ensurepip >/dev/null 2>&1 || $(PYTHON) -m venv --clear .venv  # an earlier try may have left half of it
+	@$(BIN)/python -m pip install --quiet --ignore-installed uv
+
+$(STAMP): $(BIN)/uv pyproject.toml uv.lock
+	@$(BIN)/uv sync --quiet --locked --compile-bytecode
+	@touch $@
+
+.PHONY: test-tools
+test-tools: gitea go ## Install the programs that the slow suite drives: Gitea, Go, and from npm a coding agent, an inspector of MCP servers, and axe-core
+	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.177.3 @modelcontextprotocol/inspector@1.0.5 axe-core@4.14.1
+
+.PHONY: agent-tools
+agent-tools: $(STAMP) test-tools ## Install the real coding agents from npm (AGENTS=)
+	@for name in $(filter-out codex,$(AGENTS)); do $(NPM_INSTALL) $(TOOLS)/$$name $$($(BIN)/python -c \
+	  "from cluster.agents.adapters.registry import AGENTS; print(AGENTS['$$name'].package)") || exit 1; done
+
+.PHONY: gitea
+gitea: ## Install Gitea from conda-forge for the slow suite, unless it is on PATH; needs micromamba
+	@$(call conda_install,gitea,gitea=1.25.5)
+
+.PHONY: go
+go: ## Install Go from conda-forge for the tests of the Go client, unless it is on PATH; needs micromamba
+	@$(call conda_install,go,go-nocgo=1.26.3)
 
 .PHONY: clean
 clean: ## Remove caches and what runs left behind; keeps .venv
 	@rm -rf .hypothesis .import_linter_cache .mypy_cache .pytest_cache .ruff_cache build dist data out
 	@find . -name __pycache__ -type d -not -path './.venv/*' -prune -exec rm -rf {} +
 
-.PHONY: compare-rules
-compare-rules: $(STAMP) ## Give the same generated logs to the last release and to this code, and compare the results; about 30 minutes (OPTIONS=--help)
-	@$(BIN)/python -m tests.replay.comparison $(OPTIONS)
+.PHONY: help
+help: ## Show this list
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \
+	  /^[a-z-]+:.*## / { printf "  \033[1m%-20s\033[0m %s\n", $$1, $$2 }' $(MAKEFILE_LIST)

@@ -50,6 +50,17 @@ def test_make_explains_every_target() -> None:
     assert targets == explained, "give each target a ## sentence and a .PHONY line; `make help` shows the sentence"
 
 
+def test_make_alone_lists_eight_targets_first_and_every_target_under_a_heading() -> None:
+    command = ["make", "--no-print-directory"]
+    printed = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True, timeout=60).stdout
+    sections = [section.splitlines() for section in re.sub(r"\x1b\[\dm", "", printed).split("\n\n")]
+    listed = {heading: [line.split()[0] for line in lines] for heading, *lines in sections}
+    assert next(iter(listed)) == "Start here"
+    assert len(listed["Start here"]) == 8, "put a new target under another heading"
+    targets = re.findall(r"^\.PHONY: (\S+)", (ROOT / "Makefile").read_text(encoding="utf-8"), re.MULTILINE)
+    assert [target for section in listed.values() for target in section] == targets
+
+
 def test_make_begins_anew_after_an_environment_without_pip(tmp_path: Path) -> None:
     """Debian without python3-venv leaves one, and so does Ctrl-C."""
     half, whole = tmp_path / ".venv" / "bin" / "python", tmp_path / "python"
