@@ -16,7 +16,7 @@ import msgspec
 
 from chaos.bench.agents_project import BATCHED, CHANGELOG, Project, RunCounter, task
 from chaos.live.tools import git
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
 from swoosh.state import TaskState
 
 WRITE = 'echo "$SWOOSH_TASK_ID" > "$SWOOSH_TASK_ID"'

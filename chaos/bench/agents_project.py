@@ -21,8 +21,8 @@ from chaos.live.tools import git
 from cluster.agents.git.branches import task_branch
 from cluster.agents.git.command import AGENTS_AT
 from cluster.agents.home import home_of
-from cluster.agents.policy.sync_steps import in_steps
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.plans.sync_steps import in_steps
 from cluster.chaos.programs import Program, Trouble, free_port
 from swoosh.client import Accepted, Board, Outcome
 

@@ -3,9 +3,9 @@
 All else is the product as users run it. The batch limit is no setting, because a smaller one would help no user.
 """
 
-from cluster.agents.policy import queue
+from cluster.agents.merge_queue.policy import decision
 from cluster.cli import main
 
 if __name__ == "__main__":
-    queue.BATCH_MAX = 1
+    decision.BATCH_MAX = 1
     main(prog_name="swoosh")

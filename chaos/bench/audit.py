@@ -12,7 +12,7 @@ import msgspec
 
 from chaos.workload import receipts
 from chaos.workload.merges import write_merges
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
 from cluster.chaos.programs import SWOOSH, Trouble
 from cluster.chaos.result import Ending
 

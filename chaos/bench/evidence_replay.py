@@ -16,14 +16,14 @@ import click
 
 from cluster.agents.evidence.checker import GitChecker
 from cluster.agents.evidence.examiner import Examiner, Failed, Work
+from cluster.agents.evidence.policy.conclusions import EvidenceMode, conclude
+from cluster.agents.evidence.policy.diff import Diff
 from cluster.agents.git.command import git
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.policy.evidence.conclusions import Evidence, EvidenceMode, conclude
-from cluster.agents.policy.evidence.diff import Diff
-from cluster.agents.policy.findings import sentence
 from cluster.agents.policy.rules import CHECK_SECONDS
-from cluster.agents.policy.submission import Project
+from cluster.agents.policy.submissions.findings import Evidence, sentence
+from cluster.agents.policy.submissions.gate_rules import Project
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate_facts import Inspector
 from cluster.runtime.clock import SystemClock

@@ -13,7 +13,7 @@ import msgspec
 
 from chaos.workload.merges import take, write_night
 from cluster.agents.git.command import Git
-from cluster.agents.taking.taker import Request
+from cluster.agents.take.taker import Request
 from cluster.chaos.programs import Trouble
 from cluster.chaos.result import Ending
 from swoosh.client.tasks import Seen

@@ -26,8 +26,8 @@ from cluster.agents.forges.documents import Document
 from cluster.agents.forges.forge_type import ForgeType
 from cluster.agents.forges.registry import FORGES
 from cluster.agents.plans.reading import parse_plan
-from cluster.agents.policy.plan import PlanError
-from cluster.agents.policy.plan_validation import validate
+from cluster.agents.policy.plans.model import PlanError
+from cluster.agents.policy.plans.validation import validate
 from cluster.agents.receipts.audit import Demands, History, audit
 from cluster.agents.receipts.format import TRAILER, VERSION, Commit, parse_commit, parse_receipt
 from cluster.agents.receipts.text import audit_lines

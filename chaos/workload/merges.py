@@ -14,9 +14,9 @@ from chaos.workload import receipts
 from cluster.agents.git.command import AGENTS_AT
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.receipts.audit import MERGER_EMAIL
-from cluster.agents.taking.taker import Request, Taken, Taker
+from cluster.agents.take.taker import Request, Taken, Taker
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import SystemClock
 from swoosh.client.tasks import Seen

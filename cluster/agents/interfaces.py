@@ -21,13 +21,11 @@ from enum import Enum, StrEnum, auto
 from pathlib import Path
 from typing import Protocol
 
-from cluster.agents.policy.evidence.conclusions import Evidence
-from cluster.agents.policy.evidence.diff import Combination
-from cluster.agents.policy.evidence.results import RunResult
-from cluster.agents.policy.pull_dependencies import Delivered
-from cluster.agents.policy.pushes import ALL_PATHS, Scan
 from cluster.agents.policy.runs import Run
-from cluster.agents.policy.submission import FileChange
+from cluster.agents.policy.submissions.findings import Evidence
+from cluster.agents.policy.submissions.gate_rules import FileChange
+from cluster.agents.policy.submissions.pushes import ALL_PATHS, Scan
+from cluster.agents.policy.tasks.unmerged_dependencies import Delivered
 from swoosh.state import AgentRequest, AttemptRole, TaskRules, Usage
 
 
@@ -396,30 +394,6 @@ class Repository(Protocol):
 
     def shortage(self) -> str | None:
         """Why no attempt should start now, if disk space is low, and what to do about it."""
-        ...
-
-
-class Checker(Protocol):
-    """Tests commits for a worker. Every method may raise ``RepositoryError`` or ``OSError``."""
-
-    async def conflicts(self, base: str, commit: str, rules: TaskRules) -> tuple[str, ...]:
-        """The files in which the change from ``base`` to ``commit`` conflicts with the target as it is now."""
-        ...
-
-    async def tree(self, commit: str) -> str:
-        """The id of a commit's files."""
-        ...
-
-    async def combine(self, base: str, commit: str, files: Combination) -> str:
-        """A commit with some files of ``base``, and otherwise those of ``commit``."""
-        ...
-
-    async def run(self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool) -> RunResult:
-        """Run the setup and then a command, in a new workspace and in the check's sandbox.
-
-        With ``alone``, no other check of the repository runs meanwhile. With ``with_report``, test runners are asked
-        for their single tests. If the setup fails, the result has no ``starts``.
-        """
         ...
 
 

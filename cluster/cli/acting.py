@@ -8,7 +8,7 @@ from contextlib import suppress
 from cluster.agents.actions.base import SECRET_REMOVED, Action, ActionError, NotAccepted, Result, Sender
 from cluster.agents.actions.tasks import Add
 from cluster.agents.actions.verdicts import Verdict
-from cluster.agents.policy.goals import NewGoal, has_secret
+from cluster.agents.policy.plans.goals import NewGoal, has_secret
 from cluster.agents.policy.text import scanner
 from cluster.cli.board import accepted, ask, home_here
 from cluster.cli.connection import Connection

@@ -137,12 +137,12 @@ def agent(
     """
     from cluster.agents.adapters.plain import Plain
     from cluster.agents.adapters.registry import adapter_for
+    from cluster.agents.evidence.policy.conclusions import EvidenceMode
     from cluster.agents.home import home_of
     from cluster.agents.interfaces import RepositoryError, SandboxMode
     from cluster.agents.local.forge_use import use_in_command
     from cluster.agents.local.readiness import check_agents
-    from cluster.agents.policy.evidence.conclusions import EvidenceMode
-    from cluster.agents.policy.usage import cost_warning
+    from cluster.agents.policy.status.usage import cost_warning
     from cluster.agents.runner.launcher import SILENCE_SECONDS, ProcessLauncher
     from cluster.agents.runner.pool import Options
     from cluster.agents.runner.start import Team, run_agents

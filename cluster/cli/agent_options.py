@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import click
 
-from cluster.agents.policy.memory import parse_size
-from cluster.agents.policy.permissions import ALLOW_COMMANDS
+from cluster.agents.policy.attempts.memory import parse_size
+from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS
 from cluster.cli.usage import BudgetType
 
 

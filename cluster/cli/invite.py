@@ -13,7 +13,7 @@ from cluster.agents.local.invitation import SEED_BYTES, Invitation, issue
 from cluster.agents.local.pinned_key import endpoints_to_invite_to, keeping_pin
 from cluster.agents.local.project import address_of
 from cluster.agents.names import word_of
-from cluster.agents.policy.start import Rights
+from cluster.agents.policy.startup.start import Rights
 from cluster.cli.connection import Connection, connected
 from cluster.cli.join import address_option, is_loopback, warn_of_plain_http
 from cluster.cli.messages import fail, say

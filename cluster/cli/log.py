@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import click
 import msgspec
 
-from cluster.agents.policy import history
+from cluster.agents.policy.reports import log_entries
 from cluster.cli.completion import task_ids
 from cluster.cli.connection import Connection, connected
 from cluster.cli.errors import in_one_line
@@ -94,19 +94,23 @@ class _LogPrinter:
             hint = f"{self._archive} lacks them." if self._archive else "If they were archived, --archive shows them."
             say(f"Records {self._next} to {record['seq'] - 1} were removed from the cluster. {hint}")
         self._next = record["seq"] + 1
-        if self._task and history.lacks_task(record) and not self._has_warned:
+        if self._task and log_entries.lacks_task(record) and not self._has_warned:
             self._has_warned = True
             say("Some steps from before statechart 5 do not name their task, and are left out.")
-        if self._task is None or self._task in history.tasks_of(record):
+        if self._task is None or self._task in log_entries.tasks_of(record):
             await self._print(record)
 
     async def _print(self, record: dict[str, Any]) -> None:
-        signer = history.signer_of(record)
+        signer = log_entries.signer_of(record)
         if signer not in self._names:  # an agent may have been registered since; a node's own steps have no name
             self._names |= {signer: "", **await self._board.names()}
-        summary = history.describe(record, self._names)
+        summary = log_entries.describe(record, self._names)
         if self._as_json:
-            named = {"signer_name": self._names[signer] or None, "tasks": history.tasks_of(record), "summary": summary}
+            named = {
+                "signer_name": self._names[signer] or None,
+                "tasks": log_entries.tasks_of(record),
+                "summary": summary,
+            }
             print_json(record | named)
             return
         columns = (

@@ -20,13 +20,14 @@ from cluster.agents.actions.goals import AcceptPlan, add_goal_once
 from cluster.agents.adapters.registry import installed
 from cluster.agents.home import Home
 from cluster.agents.local import background, records
-from cluster.agents.policy import goals, status
-from cluster.agents.policy.goals import NewGoal, awaited_proposal
-from cluster.agents.policy.news import sentence
-from cluster.agents.policy.proposal_text import proposal_text
-from cluster.agents.policy.proposals import members_of
-from cluster.agents.policy.routing import Workers
-from cluster.agents.policy.task_status import Asked, Asking, awaited_input
+from cluster.agents.policy.plans import goals
+from cluster.agents.policy.plans.goals import NewGoal, awaited_proposal
+from cluster.agents.policy.plans.proposal_text import proposal_text
+from cluster.agents.policy.plans.proposals import members_of
+from cluster.agents.policy.reports.news import sentence
+from cluster.agents.policy.scheduling.routing import Workers
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.task_status import Asked, Asking, awaited_input
 from cluster.agents.policy.text import short_line
 from cluster.cli.acting import act, new_goal
 from cluster.cli.board import ask, now_ms, users_home
@@ -262,7 +263,7 @@ class _Planning:
             obstacle = self._obstacle(seen, began_ms, has_waited=clock.monotonic() > began + ARRIVAL_SECONDS)
             if obstacle and (self.is_alone or not self._can_ask):
                 fail(f"{obstacle}. Then go on: {goals.plan_command(self.name)}")
-            if (news := status.capitalized(obstacle) if obstacle else self._progress(seen)) and news != told:
+            if (news := task_wording.capitalized(obstacle) if obstacle else self._progress(seen)) and news != told:
                 say(told := news)
             await clock.sleep(LOOK_SECONDS)
 
@@ -270,7 +271,7 @@ class _Planning:
         task = seen.board.tasks[self.name]
         if task.state == TaskState.CLAIMED:
             return short_line(f"{task.agent} plans" + (f": {task.note}" if task.note else "."))
-        why = status.cause(self.name, seen.board)
+        why = task_wording.cause(self.name, seen.board)
         return f"Waiting for an agent ({why})." if why else "Waiting for an agent."
 
     def _obstacle(self, seen: Excerpt, began_ms: int, *, has_waited: bool) -> str | None:
@@ -278,8 +279,8 @@ class _Planning:
         task, now = seen.board.tasks[self.name], now_ms()
         if task.state != TaskState.OPEN:
             return None
-        if why := status.standstill(seen.board, seen.usage, now):
-            return f"{why}; {status.standstill_step(seen.board.rules)}"
+        if why := task_wording.standstill(seen.board, seen.usage, now):
+            return f"{why}; {task_wording.standstill_step(seen.board.rules)}"
         for last in (task.attempts or ())[-1:]:
             if last.ended_ms >= began_ms and last.cause in _NEED_A_PERSON:
                 return short_line(f"{last.agent} cannot plan: {last.reason}", 600)

@@ -17,9 +17,9 @@ from cluster.agents.actions.goals import AcceptPlan
 from cluster.agents.actions.verdicts import Reject
 from cluster.agents.home import Home
 from cluster.agents.plans.proposal_notation import FILE, from_checklist, to_checklist
-from cluster.agents.policy.goals import awaited_proposal, for_the_board
-from cluster.agents.policy.proposal_text import proposal_text
-from cluster.agents.policy.proposals import Proposal, faults, members_of
+from cluster.agents.policy.plans.goals import awaited_proposal, for_the_board
+from cluster.agents.policy.plans.proposal_text import proposal_text
+from cluster.agents.policy.plans.proposals import Proposal, faults, members_of
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.views.goal import Draft
 from cluster.cli.choices import Choice, choose

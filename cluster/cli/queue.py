@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import click
 
-from cluster.agents.policy.listing import FETCHED
-from cluster.agents.policy.queue_status import (
+from cluster.agents.policy.reports.task_list import FETCHED
+from cluster.agents.policy.status.queue_status import (
     CHECKS_SHOWN,
     WAITING_SHOWN,
     QueueStatus,

@@ -20,7 +20,7 @@ from cluster.runtime.clock import SystemClock
 from swoosh.text import legible
 
 if TYPE_CHECKING:
-    from cluster.agents.policy.report import Report
+    from cluster.agents.policy.reports.report import Report
 
 
 @click.command(epilog="Example: swoosh report ~/atlas")
@@ -85,7 +85,7 @@ def _report(repository: Path, output: str, *, stop_first: bool) -> None:
 
 def _diff(repository: Path, output: str) -> None:
     from cluster.agents.local import background, records
-    from cluster.agents.merging.result import whole_change
+    from cluster.agents.take.outstanding import whole_change
     from cluster.cli.forge_options import use_known_forge
     from cluster.cli.task_diff import Change, change_of, print_change
 
@@ -107,7 +107,7 @@ def _diff(repository: Path, output: str) -> None:
 
 def print_report(found: Report) -> None:
     """Print a report for a person to read."""
-    from cluster.agents.policy.report import report_lines
+    from cluster.agents.policy.reports.report import report_lines
 
     columns = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
     click.echo(legible("\n".join(report_lines(found, columns))))

@@ -18,19 +18,18 @@ from cluster.agents.changes.reply import Reply
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.records import current_source
-from cluster.agents.merging.result import outstanding
-from cluster.agents.merging.user_revert import revert_task
-from cluster.agents.policy.queue_status import counted
-from cluster.agents.policy.report import need_entries, need_lines
-from cluster.agents.policy.result import Result, evidence_lines, result_of
-from cluster.agents.policy.result_text import REVIEW_COMMAND
-from cluster.agents.policy.revert import revert_note
-from cluster.agents.policy.status import diff_command
-from cluster.agents.policy.task_status import Asked, Asking, InReview, PlanProposed, awaited_input
-from cluster.agents.policy.text import SHORT, one_line
-from cluster.agents.policy.unpushed import waiting_text
+from cluster.agents.policy.reports.report import need_entries, need_lines
+from cluster.agents.policy.reports.result_text import REVIEW_COMMAND
+from cluster.agents.policy.status.result import Result, evidence_lines, result_of
+from cluster.agents.policy.status.task_status import Asked, Asking, InReview, PlanProposed, awaited_input
+from cluster.agents.policy.status.task_wording import diff_command
+from cluster.agents.policy.submissions.unpushed import waiting_text
+from cluster.agents.policy.tasks.revert import revert_note
+from cluster.agents.policy.text import SHORT, counted, one_line
 from cluster.agents.policy.views.needs import Need, Needs
 from cluster.agents.policy.views.source import Source
+from cluster.agents.revert.request import revert_task
+from cluster.agents.take.outstanding import outstanding
 from cluster.cli.acting import perform
 from cluster.cli.board import ask, ask_with_git, now_ms, users_home, your_key
 from cluster.cli.choices import Choice, choose, is_interactive

@@ -21,7 +21,7 @@ from cluster.agents.actions.tasks import (
     Retry,
     Stop,
 )
-from cluster.agents.policy.dropping import all_waiting_for
+from cluster.agents.policy.tasks.dropping import all_waiting_for
 from cluster.agents.policy.text import listed, one_line
 from cluster.cli.acting import act, find_task
 from cluster.cli.board import ask, task_argument, your_key

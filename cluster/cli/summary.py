@@ -13,9 +13,9 @@ from rich.live import Live
 from rich.rule import Rule
 from rich.text import Text
 
-from cluster.agents.policy.goals import planned_goals
-from cluster.agents.policy.report import RunRecord, counts_of, counts_text, need_entries, unchanged_tasks
-from cluster.agents.policy.status import today_text
+from cluster.agents.policy.plans.goals import planned_goals
+from cluster.agents.policy.reports.report import RunRecord, counts_of, counts_text, need_entries, unchanged_tasks
+from cluster.agents.policy.status.task_wording import today_text
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.views.needs import Needs
 from cluster.agents.runner.status import Activity, AgentStatus

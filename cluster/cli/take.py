@@ -1,4 +1,4 @@
-"""``swoosh take``: puts merged work onto the user's branch. ``cluster.agents.taking`` does the work."""
+"""``swoosh take``: puts merged work onto the user's branch. ``cluster.agents.take`` does the work."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from cluster.agents.policy.text import SHORT, one_line
 from cluster.agents.receipts.format import Identity
 from cluster.agents.receipts.registry import Registry
 from cluster.agents.receipts.writing import certificate_chain
-from cluster.agents.taking.destination import CheckoutUnfinished
-from cluster.agents.taking.taker import CheckState, Request, Taken, Taker
+from cluster.agents.take.destination import CheckoutUnfinished
+from cluster.agents.take.taker import CheckState, Request, Taken, Taker
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.sandbox import choose
 from cluster.cli.agent import check_timeout_option

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cluster.agents.policy.merge_problems import Problem, full_text
+from cluster.agents.policy.merging.problems import Problem, full_text
 from cluster.agents.policy.text import SHORT, listed
 from cluster.cli.board import OLDER_CHART, ask_with_git, records_merges, users_home
 from cluster.cli.connection import Connection, connected
@@ -21,7 +21,7 @@ from swoosh.client import Board, Client, Key
 from swoosh.state import MergeWarning, RebuildChoice
 
 if TYPE_CHECKING:
-    from cluster.agents.policy.reset import Reset
+    from cluster.agents.target.policy.reset import Reset
 
 _ANSWERED = {
     RebuildChoice.KEEP: "To be carried over",
@@ -51,8 +51,8 @@ def reset(connection: Connection, project: str, key: Key, revision: str | None, 
     and commits, and asks first. The discarded work stays on a branch swoosh/discarded/….
     """
     from cluster.agents.merging.repository import GitMergeRepository
-    from cluster.agents.merging.reset import TargetResetter
-    from cluster.agents.policy.reset import reset_lines
+    from cluster.agents.target.policy.reset import reset_lines
+    from cluster.agents.target.reset import TargetResetter
 
     home = users_home("target reset")
 
@@ -97,9 +97,9 @@ def rebuild(connection: Connection, project: str, key: Key, names: tuple[str, ..
     rewrite your branch, unless the target is shared, or it cannot tell whether you want some of the work. The options
     answer that question for each TASK, or without one for all work in doubt. Your own branch does not change.
     """
-    from cluster.agents.merging.answering import Requested, request_rebuild
-    from cluster.agents.merging.untaken import for_comparing
-    from cluster.agents.policy.following import texts
+    from cluster.agents.following.policy import texts
+    from cluster.agents.following.rebuild_request import Requested, request_rebuild
+    from cluster.agents.take.untaken import for_comparing
 
     choices = [each for each in RebuildChoice if flags[each]]
     if len(choices) > 1 or (names and not choices):
@@ -134,8 +134,8 @@ def prune(connection: Connection, project: str, key: Key, yes: bool) -> None:
     After you purge a secret from your branch, SWOOSH's saved work and reflogs still keep the old commits. The command
     lists them, and asks first. The work on unfinished tasks stays.
     """
-    from cluster.agents.merging.pruning import OldHistory, delete_old_history, find_old_history
-    from cluster.agents.merging.untaken import for_comparing
+    from cluster.agents.following.prune import OldHistory, delete_old_history, find_old_history
+    from cluster.agents.take.untaken import for_comparing
 
     home = users_home("target prune")
 

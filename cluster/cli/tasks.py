@@ -13,10 +13,12 @@ from click.core import ParameterSource
 
 from cluster.agents.actions.tasks import Add, FollowUp
 from cluster.agents.home import Home
-from cluster.agents.policy import goals, listing, status
-from cluster.agents.policy.queue_status import check_lines, elapsed, running_check
-from cluster.agents.policy.revert import first_revert_id
-from cluster.agents.policy.routing import Workers
+from cluster.agents.policy.plans import goals
+from cluster.agents.policy.reports import task_list
+from cluster.agents.policy.scheduling.routing import Workers
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.queue_status import check_lines, elapsed, running_check
+from cluster.agents.policy.tasks.revert import first_revert_id
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.views.source import Source
 from cluster.cli import answers, council_tasks, steering, task_diff, task_logs, verdicts
@@ -49,7 +51,7 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
 
     async def read(client: Client) -> Excerpt:
         if not everything and not connection.as_json:
-            return await Board(client, project).excerpt(each=listing.FETCHED)
+            return await Board(client, project).excerpt(each=task_list.FETCHED)
         seen, queue, usage, pools = await Board(client, project).snapshot()
         kept = (name for name, task in seen.tasks.items() if not task.removed)
         return Excerpt(seen, list(dict.fromkeys([*open_in_order(seen.tasks), *kept])), queue, usage, pools)
@@ -75,16 +77,19 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
         council_tasks.say_status(connection, project)
         return
     now, rows = now_ms(), []
-    shown = listing.in_order(seen, names) if everything else listing.most_urgent(seen, names)
+    shown = task_list.in_order(seen, names) if everything else task_list.most_urgent(seen, names)
     for name in shown:
-        task, what = seen.tasks[name], status.summary(name, seen, running_check(queue, now), Workers.of(pools, now))
+        task, what = (
+            seen.tasks[name],
+            task_wording.summary(name, seen, running_check(queue, now), Workers.of(pools, now)),
+        )
         rows.append((name, task.state, one_line(task.agent), elapsed(now - task.since_ms), what))
     print_table(("TASK", "STATE", "AGENT", "SINCE", "WHAT"), rows)
-    if not everything and (rest := listing.left_out(seen, shown)):
+    if not everything and (rest := task_list.left_out(seen, shown)):
         say(rest)
     if seen.totals.removed:
-        say(status.removed_text(seen.totals.removed))
-    for line in listing.footer(_source(connection, project, Snapshot(seen, queue, usage, pools), now), shown):
+        say(task_wording.removed_text(seen.totals.removed))
+    for line in task_list.footer(_source(connection, project, Snapshot(seen, queue, usage, pools), now), shown):
         say(line)
     if seen.tasks and click.get_current_context().get_parameter_source("project") is ParameterSource.COMMANDLINE:
         say(f"Commands about these tasks need --project {project}.")
@@ -115,8 +120,8 @@ def show(connection: Connection, project: str, task: str) -> None:
 
     It also says why the task is waiting, and which commands you can use on it.
     """
-    from cluster.agents.merging.check_lookup import where_output_is
-    from cluster.agents.policy.proposal_text import proposal_text
+    from cluster.agents.checks.output_location import where_output_is
+    from cluster.agents.policy.plans.proposal_text import proposal_text
     from cluster.agents.runner import prompts
 
     async def read(client: Client) -> Snapshot:
@@ -141,14 +146,14 @@ def show(connection: Connection, project: str, task: str) -> None:
         print_json(msgspec.to_builtins(found))
         return
     if found.removed:
-        click.echo(plain("\n".join(status.details(task, seen))))
+        click.echo(plain("\n".join(task_wording.details(task, seen))))
         return
     home = home_here() if found.attempts or found.checks or found.state == TaskState.CLAIMED else None
     past = [*_attempts(task, found, home), *check_lines(found, lambda check: where_output_is(home, check))]
     by, now = f" by {one_line(found.agent)}" if found.agent else "", now_ms()
     state = f"{found.state}{by} for {elapsed(now - found.since_ms)}"
-    details = list(status.details(task, seen, running_check(queue, now), Workers.of(pools, now)))
-    if found.state == TaskState.OPEN and (standstill := status.standstill(seen, usage, now)):
+    details = list(task_wording.details(task, seen, running_check(queue, now), Workers.of(pools, now)))
+    if found.state == TaskState.OPEN and (standstill := task_wording.standstill(seen, usage, now)):
         details.insert(0, f"Cause: {standstill}")
     names = ask(connection, lambda client: Board(client, project).names()) if found.added_by else {}
     about = [prompts.about(found), *goals.origin_lines(found, names)]
@@ -161,7 +166,7 @@ def _attempts(name: str, task: BoardTask, home: Home | None) -> list[str]:
     """Each attempt that the board remembers, and the one that is running, with their transcripts."""
     lines = []
     for attempt in task.attempts or ():
-        lines.append(status.attempt_line(attempt))
+        lines.append(task_wording.attempt_line(attempt))
         reviewer = f".{one_line(attempt.agent)}" if attempt.role == AttemptRole.REVIEW else ""
         file_name = f"{name}.{attempt.number}{reviewer}.log"
         if path := _transcript(home, file_name):
@@ -227,7 +232,7 @@ def add(
     hints = steering.hints(priority, labels, files, acceptance)
     if path:
         added = _add_plan(connection, project, key, path, tag, hints)
-        say(f"Added {', '.join(added)}." if len(added) <= status.MANY else f"Added {len(added)} tasks.")
+        say(f"Added {', '.join(added)}." if len(added) <= task_wording.MANY else f"Added {len(added)} tasks.")
     else:
         new = Add(title or "", text, after, name or "", **hints)
         say(act(connection, project, key, new, until_upgraded=steering.WITHOUT_HINTS).message)
@@ -239,8 +244,8 @@ def _add_plan(
     """Add the open items that the board lacks, each with these hints. Returns their ids."""
     from cluster.agents.plans.applying import add_items
     from cluster.agents.plans.reading import read_plan
-    from cluster.agents.policy.plan_summary import how_read
-    from cluster.agents.policy.sync import Change
+    from cluster.agents.policy.plans.summary import how_read
+    from cluster.agents.policy.plans.sync import Change
 
     home, replace = home_here(), msgspec.structs.replace
     try:
@@ -285,7 +290,7 @@ def revert(connection: Connection, project: str, key: Key, task: str, reason: st
     like any other work. If the revert conflicts with later work, the task is left open for an agent. Your checkout
     stays as it is.
     """
-    from cluster.agents.merging.user_revert import revert_task
+    from cluster.agents.revert.request import revert_task
     from cluster.runtime.clock import SystemClock
 
     home, clock = users_home("task revert"), SystemClock()

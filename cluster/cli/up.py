@@ -284,11 +284,11 @@ def up(
     Later runs remember --check, --setup, --protect, --cache, --base, --approvals, --tries, --follow-ups, --forge,
     --stack, --listen and the budgets.
     """
+    from cluster.agents.evidence.policy.conclusions import EvidenceMode
     from cluster.agents.local.forge_use import ForgeOptions
     from cluster.agents.local.membership import Join, OwnCluster
     from cluster.agents.local.teams import Agents
     from cluster.agents.local.up import Request
-    from cluster.agents.policy.evidence.conclusions import EvidenceMode
     from cluster.cli import acting
     from cluster.config.values import is_host_name
 

@@ -7,9 +7,10 @@ from collections.abc import Iterator
 import click
 
 from cluster.agents.actions.project import SetBudgets
-from cluster.agents.policy import status
-from cluster.agents.policy.queue_status import counted, elapsed
-from cluster.agents.policy.usage import Used, budget_setting, budget_text, cost_warning, parse_budget
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.queue_status import elapsed
+from cluster.agents.policy.status.usage import Used, budget_setting, budget_text, cost_warning, parse_budget
+from cluster.agents.policy.text import counted
 from cluster.agents.policy.views.slices import at_once
 from cluster.agents.policy.views.source import Source
 from cluster.agents.policy.views.usage import UsageView, task_budget, today, usage_view
@@ -111,7 +112,7 @@ def budget(connection: Connection, project: str, key: Key | None, task: Budget |
     else:
         click.echo(f"Each task: {budget_text(rules.task_budget)}")
         click.echo(f"Each day:  {budget_text(rules.day_budget)}" + (f"; used today: {day_use.text}" if day_use else ""))
-    if why := status.standstill(source.board, source.snapshot.usage, source.now_ms):
-        say(f"{status.capitalized(why)}; {status.standstill_step(rules)}.")
+    if why := task_wording.standstill(source.board, source.snapshot.usage, source.now_ms):
+        say(f"{task_wording.capitalized(why)}; {task_wording.standstill_step(rules)}.")
     if warning := cost_warning(task, day) or (day_use and day_use.warning):
         say(warning)

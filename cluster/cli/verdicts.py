@@ -10,7 +10,7 @@ import click
 from cluster.agents.actions.base import Sender
 from cluster.agents.actions.council import CouncilVerdict
 from cluster.agents.actions.verdicts import AllowPush, Approve, Reject
-from cluster.agents.policy.goals import awaited_proposal
+from cluster.agents.policy.plans.goals import awaited_proposal
 from cluster.agents.policy.text import one_line
 from cluster.cli.acting import act, find_task
 from cluster.cli.board import ask, ask_with_git, home_here, task_argument, your_key

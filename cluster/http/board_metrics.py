@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aiohttp import web
 
-from cluster.agents.policy.queue_status import running_check
+from cluster.agents.policy.status.queue_status import running_check
 from cluster.http.board import counts_of, projects_with_boards, snapshot_of
 from cluster.http.request import NODE, head_of
 from cluster.telemetry.metrics import BoardGauges

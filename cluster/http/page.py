@@ -10,8 +10,8 @@ from pathlib import Path
 
 from aiohttp import web
 
-from cluster.agents.policy import page_files
-from cluster.agents.policy.page_files import HEADERS
+from cluster.agents.policy.views import page_files
+from cluster.agents.policy.views.page_files import HEADERS
 from cluster.http import responses
 from swoosh.outcome import Code
 

@@ -18,11 +18,11 @@ from urllib.parse import unquote, urlsplit
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges import discovery
 from cluster.agents.forges.discovery import LABEL, Connection, GitRemote
-from cluster.agents.forges.issue_sync import IssueSync
 from cluster.agents.forges.tokens import NamedBy, Tokens
 from cluster.agents.home import Home, clone_of, home_of
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging.merger import Merger
+from cluster.agents.issues.driver import IssueSync
+from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.network.repositories import repository_of

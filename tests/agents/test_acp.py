@@ -15,7 +15,7 @@ from cluster.agents.adapters.acp.usage import Meter
 from cluster.agents.adapters.registry import adapter_for
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.doctor import Level, _chosen_agent
-from cluster.agents.policy.agent_requests import as_question
+from cluster.agents.policy.attempts.agent_requests import as_question
 from cluster.agents.policy.runs import Stop
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.runtime.clock import SystemClock

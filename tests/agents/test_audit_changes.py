@@ -8,7 +8,7 @@ from chaos.workload.merges import write_merges
 from chaos.workload.receipts import KEYS, identity, message, receipt
 from cluster.agents.git.change_id import fingerprints
 from cluster.agents.git.command import Git
-from cluster.agents.policy.trailers import ChangeName
+from cluster.agents.policy.commits.change_trailer import ChangeName
 from cluster.agents.receipts.audit import Demands, audit
 from cluster.agents.receipts.change_format import signed_receipt
 from cluster.agents.receipts.comparing import compare

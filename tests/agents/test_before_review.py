@@ -4,12 +4,12 @@ import asyncio
 
 import pytest
 
+from cluster.agents.checks import running
+from cluster.agents.checks.turns import Turns
 from cluster.agents.evidence.checker import GitChecker
+from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging import checks
-from cluster.agents.merging.turns import Turns
-from cluster.agents.policy.evidence.conclusions import EvidenceMode
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
@@ -128,7 +128,7 @@ async def test_the_queue_repeats_a_check_alone_that_has_failed_beside_another(st
     async with Turns(home, SystemClock(), 60).shared() as was_alone:
         assert was_alone()
         port.touch()
-        checking = asyncio.ensure_future(checks.check(workspaces, story.base, rules, 60))
+        checking = asyncio.ensure_future(running.check(workspaces, story.base, rules, 60))
         await until(tried.exists)
         assert not was_alone()
         port.unlink()
@@ -139,7 +139,7 @@ async def test_the_queue_repeats_a_check_alone_that_has_failed_beside_another(st
 async def test_a_worker_without_a_sandbox_runs_the_check_in_that_of_the_queue(story):
     home = await home_of(story.where)
     home.folder.mkdir(exist_ok=True)
-    checks.remember_sandbox(home, SandboxMode.PROTECT)
+    running.remember_sandbox(home, SandboxMode.PROTECT)
     checker = GitChecker(Workspaces(home, SystemClock(), SandboxMode.OFF), 60)
     command = f"touch {story.where}/escaped; true"
     result = await checker.run(story.base, TaskRules("main"), command, alone=False, with_report=False)
@@ -149,5 +149,5 @@ async def test_a_worker_without_a_sandbox_runs_the_check_in_that_of_the_queue(st
 async def test_workers_test_in_the_stricter_of_their_own_sandbox_and_that_of_the_queue(story):
     home = await home_of(story.where)
     home.folder.mkdir(exist_ok=True)
-    checks.remember_sandbox(home, SandboxMode.PROTECT)
-    assert [checks.sandbox_for_checks(home, own) for own in SandboxMode] == ["protect", "protect", "strict"]
+    running.remember_sandbox(home, SandboxMode.PROTECT)
+    assert [running.sandbox_for_checks(home, own) for own in SandboxMode] == ["protect", "protect", "strict"]

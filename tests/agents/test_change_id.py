@@ -9,7 +9,7 @@ from cluster.agents.git.change_id import change_id, fingerprints, path_hashes
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.merging.interfaces import Conflict
 from cluster.agents.merging.trial_merges import TrialMerges
-from cluster.agents.policy.changelog_entries import apply_entries
+from cluster.agents.policy.changelogs.entries import apply_entries
 from tests.helpers.workspaces import COMMIT, RULES, user
 
 __all__ = ["user"]

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.agents.policy.changelog import is_changelog, merge_changelog
+from cluster.agents.policy.changelogs.merge import is_changelog, merge_changelog
 
 OLD = "## 1.0\n\n### Fixed\n\n- old\n"
 CASES = {

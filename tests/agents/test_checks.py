@@ -6,11 +6,11 @@ import venv
 
 import pytest
 
+from cluster.agents.checks import output
+from cluster.agents.checks.output import keep_output, output_file, running_file
+from cluster.agents.checks.result import CheckStatus
+from cluster.agents.checks.running import check
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging import check_output
-from cluster.agents.merging.check_output import keep_output, output_file, running_file
-from cluster.agents.merging.checks import check
-from cluster.agents.merging.interfaces import CheckStatus
 from swoosh.hashing import digest_file
 from swoosh.state import TaskRules
 from tests.helpers.workspaces import COMMIT, user
@@ -78,7 +78,7 @@ async def test_the_whole_output_is_kept_under_its_hash(user):
 
 
 async def test_many_passes_do_not_push_out_a_failure(user, monkeypatch):
-    monkeypatch.setattr(check_output, "FILES_KEPT", 2)
+    monkeypatch.setattr(output, "FILES_KEPT", 2)
     home, outputs = await user.home(), []
     part = running_file(home, "check")
     part.parent.mkdir(parents=True)

@@ -4,10 +4,10 @@ import re
 
 import pytest
 
-from cluster.agents.policy.commit_message import CHARS_MAX, WIDTH, commit_body
-from cluster.agents.policy.forge.text import BREAK
-from cluster.agents.policy.submission import is_fit_message, title_message
-from cluster.agents.policy.trailers import changes_named
+from cluster.agents.policy.commits.change_trailer import changes_named
+from cluster.agents.policy.commits.message_body import CHARS_MAX, WIDTH, commit_body
+from cluster.agents.policy.inert_text import BREAK
+from cluster.agents.policy.submissions.gate_rules import is_fit_message, title_message
 
 KEY = "AKIA" + "Q7ZR4NW2KD5HT3VB"
 

@@ -5,7 +5,7 @@ import pytest
 from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.plans.applying import add_items
 from cluster.agents.plans.reading import read_plan
-from cluster.agents.policy.plan import PlanError
+from cluster.agents.policy.plans.model import PlanError
 from cluster.agents.policy.refusals import is_chart_too_old
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import ConflictSource, Unpushed, Usage

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.git.branches import task_branch
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
 from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.state import WaitCause
 from tests.helpers.merging import sure

@@ -2,9 +2,13 @@
 
 import pytest
 
-from cluster.agents.policy.forge import delivery
-from cluster.agents.policy.forge.branch import Branch, BranchCommit, Kind, trailer_in, with_trailer
-from cluster.agents.policy.forge.delivery import (
+from cluster.agents.policy.commits.change_trailer import ChangeName
+from cluster.agents.policy.commits.delivery_trailer import trailer_in, with_trailer
+from cluster.agents.policy.commits.model import SigningSettings
+from cluster.agents.policy.tasks.unmerged_dependencies import unmerged_dependencies
+from cluster.agents.pull_requests.policy import delivery
+from cluster.agents.pull_requests.policy.branch import Branch, BranchCommit, Kind
+from cluster.agents.pull_requests.policy.delivery import (
     Arrival,
     DependencyConflict,
     Failure,
@@ -13,10 +17,7 @@ from cluster.agents.policy.forge.delivery import (
     Remainder,
     SignatureRule,
     Signing,
-    SigningSettings,
 )
-from cluster.agents.policy.pull_dependencies import unmerged_dependencies
-from cluster.agents.policy.trailers import ChangeName
 from swoosh import limits
 from swoosh.client.task_index import Group, IndexedTasks, index_of
 from swoosh.state import BoardTask, Dependency, PullContent, PullRequest

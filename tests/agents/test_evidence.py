@@ -6,15 +6,15 @@ from dataclasses import replace
 import pytest
 
 from cluster.agents.evidence.examiner import Examiner, Failed, Work
-from cluster.agents.policy import findings
+from cluster.agents.evidence.policy.conclusions import EvidenceMode, conclude, of_attempt
+from cluster.agents.evidence.policy.diff import Diff
+from cluster.agents.evidence.policy.reports import NoReport, Report
+from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.policy.ecosystems.dependencies import added_packages
 from cluster.agents.policy.ecosystems.settings import Inseparable, settings_in, with_old_settings
-from cluster.agents.policy.evidence.conclusions import EvidenceMode, conclude, of_attempt
-from cluster.agents.policy.evidence.diff import Diff
-from cluster.agents.policy.evidence.reports import NoReport, Report
-from cluster.agents.policy.evidence.results import RunResult
-from cluster.agents.policy.evidence.sources import is_tool_output, without_compiled
-from cluster.agents.policy.submission import FileChange, Kind, scan
+from cluster.agents.policy.ecosystems.source_files import is_tool_output, without_compiled
+from cluster.agents.policy.submissions import findings
+from cluster.agents.policy.submissions.gate_rules import FileChange, Kind, scan
 from swoosh.state import BoardTask, Finding, FindingKind, RunOutcome, TaskRules
 
 RULES = TaskRules(check="mypy app.py && sh ci/all.sh")

@@ -2,16 +2,16 @@
 
 import pytest
 
+from cluster.agents.following.prune import delete_old_history, find_old_history
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import home_of
 from cluster.agents.local.greeting import _with_merges, other_branch
 from cluster.agents.local.project import can_follow
 from cluster.agents.local.records import report_on
-from cluster.agents.merging.pruning import delete_old_history, find_old_history
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.report import RunRecord, report_lines
-from cluster.agents.policy.target import TARGET
-from cluster.agents.policy.trailers import ChangeName
+from cluster.agents.policy.commits.change_trailer import ChangeName
+from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.reports.report import RunRecord, report_lines
 from swoosh.state import TaskRules
 from tests.helpers.merging import sure
 from tests.helpers.rewriting import Rewriting

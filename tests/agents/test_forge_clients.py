@@ -7,10 +7,10 @@ import pytest
 from cluster.agents.forges.address import address_of
 from cluster.agents.forges.base import RIGHTS_SECONDS
 from cluster.agents.forges.interface import ForgeError
+from cluster.agents.forges.policy import job_logs
+from cluster.agents.forges.policy.items import CheckState, MayFail
 from cluster.agents.forges.registry import forge_of
 from cluster.agents.forges.transport import NoAnswer
-from cluster.agents.policy.forge import logs
-from cluster.agents.policy.forge.items import CheckState, MayFail
 from cluster.runtime.clock import ManualClock
 from swoosh.state import ForgeKind
 from tests.helpers.forge_servers.github import GitHubServer
@@ -86,8 +86,8 @@ async def test_jobs_have_the_end_of_their_log(make):
     states = [CheckState.PENDING, CheckState.PASSED, CheckState.STOPPED, CheckState.FAILED]
     assert [each.state for each in checks] == states
     end = await forge.check_log(checks[-1])
-    assert len(end) <= logs.LOG_CHARS
-    assert set(end.split("\n")[:-1]) == {logs.GAP, "A line that fills the log"} and end.endswith("\n3 tests failed")
+    assert len(end) <= job_logs.LOG_CHARS
+    assert set(end.split("\n")[:-1]) == {job_logs.GAP, "A line that fills the log"} and end.endswith("\n3 tests failed")
 
 
 async def test_a_log_at_github_ends_with_its_error_and_is_fetched_without_the_token():

@@ -8,9 +8,9 @@ import asyncio
 import pytest
 
 from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound, TokenRefused
+from cluster.agents.forges.policy.branch_rules import BranchRules, Unread
+from cluster.agents.forges.policy.items import CheckState, EventKind, ReviewKind
 from cluster.agents.forges.probing import find_forge
-from cluster.agents.policy.forge.items import CheckState, EventKind, ReviewKind
-from cluster.agents.policy.forge.rules import BranchRules, Unread
 from swoosh.state import ForgeKind, PullState
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer

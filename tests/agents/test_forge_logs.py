@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.agents.policy.forge.logs import GAP, LOG_CHARS, excerpt, failed_script, failed_steps
+from cluster.agents.forges.policy.job_logs import GAP, LOG_CHARS, excerpt, failed_script, failed_steps
 
 
 def with_times(*lines):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.policy.forge.rules import BranchRules, Unread
+from cluster.agents.forges.policy.branch_rules import BranchRules, Unread
 from tests.helpers.forge_servers.github import GitHubServer
 
 

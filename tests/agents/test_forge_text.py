@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.agents.policy.forge.comments import Command, command_of, marked, marker_of, person
-from cluster.agents.policy.forge.items import Comment
-from cluster.agents.policy.forge.text import BREAK, block_quote, code_block, inert, inert_markdown
+from cluster.agents.forges.policy.comments import Command, command_of, marked, marker_of, person
+from cluster.agents.forges.policy.items import Comment
+from cluster.agents.policy.inert_text import BREAK, block_quote, code_block, inert, inert_markdown
 
 ACTS = re.compile(
     r"\b(?:clos(?:e[sd]?|ing)|fix(?:e[sd]|ing)?|resolv(?:e[sd]?|ing)|implement(?:s|ed|ing)?|reopen(?:s|ed)?):?\s+"

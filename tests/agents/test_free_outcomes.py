@@ -6,9 +6,9 @@ import pytest
 
 from chaos.workload.steer import drive
 from cluster.agents.interfaces import Identity, Submission
-from cluster.agents.policy import supervision
-from cluster.agents.policy.outages import ATTEMPTS_MIN, LASTING_MS, lasting_outage
-from cluster.agents.policy.reviews import WITHOUT_VERDICT_MAX
+from cluster.agents.policy.attempts import supervision
+from cluster.agents.policy.scheduling.outages import ATTEMPTS_MIN, LASTING_MS, lasting_outage
+from cluster.agents.policy.scheduling.review_limits import WITHOUT_VERDICT_MAX
 from cluster.agents.policy.views.needs import Needs
 from cluster.agents.policy.views.source import Source
 from cluster.agents.runner.attempt import Attempt, ClaimLost, record

@@ -5,7 +5,7 @@ import tracemalloc
 import pytest
 
 from cluster.agents.interfaces import Saved
-from cluster.agents.policy.submission import LARGE_BYTES, NO_COMMON_HISTORY, NOTHING_CHANGED
+from cluster.agents.policy.submissions.gate_rules import LARGE_BYTES, NO_COMMON_HISTORY, NOTHING_CHANGED
 from cluster.agents.workspace import gate_facts
 from tests.helpers.gating import NO_UNTIDY, Story
 

@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from cluster.agents.forges.policy.polling import WRITES_AT_ONCE
 from cluster.agents.interfaces import RemoteAway
-from cluster.agents.policy.forge.issue_tasks import CLOSED, REOPENED
-from cluster.agents.policy.forge.issues import BACKLOG, GONE
-from cluster.agents.policy.forge.polling import WRITES_AT_ONCE
-from cluster.agents.policy.forge.text import BREAK
+from cluster.agents.issues.policy.decision import BACKLOG, GONE
+from cluster.agents.issues.policy.issue_tasks import CLOSED, REOPENED
+from cluster.agents.policy.inert_text import BREAK
 from cluster.http.whoosh import issues
 from swoosh import limits
 from tests.helpers.forge_servers.github import GitHubServer

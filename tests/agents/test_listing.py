@@ -1,6 +1,6 @@
 """Which tasks `swoosh tasks` lists."""
 
-from cluster.agents.policy import listing
+from cluster.agents.policy.reports import task_list
 from swoosh.client.tasks import Seen
 from swoosh.state import BoardTask, TaskRules
 
@@ -22,18 +22,18 @@ def test_what_needs_the_user_comes_first_and_what_cannot_begin_last():
         held={"state": "DONE", "holds": ("a secret",)},
         stuck={"state": "STUCK"},
     )
-    shown = listing.most_urgent(seen, seen.tasks)
+    shown = task_list.most_urgent(seen, seen.tasks)
     assert shown == ["stuck", "held", "done", "claimed", "queued", "ready", "later"]
-    assert listing.left_out(seen, shown) == "2 more are finished; --all shows them"
+    assert task_list.left_out(seen, shown) == "2 more are finished; --all shows them"
 
 
 def test_of_a_large_board_the_rest_is_counted():
     counts = {"OPEN": 1_200, "CLAIMED": 12, "STUCK": 20, "MERGED": 5, "ACCEPTED": 2}
     seen = board(**{f"{state}-{n}": {"state": state} for state, count in counts.items() for n in range(count)})
-    shown = listing.most_urgent(seen, seen.tasks)
+    shown = task_list.most_urgent(seen, seen.tasks)
     assert [name.partition("-")[0] for name in shown] == ["STUCK"] * 20 + ["CLAIMED"] * 10 + ["OPEN"] * 10
-    assert listing.left_out(seen, shown) == "Not shown: 2 CLAIMED, 1,190 OPEN, 7 finished; --all shows them"
+    assert task_list.left_out(seen, shown) == "Not shown: 2 CLAIMED, 1,190 OPEN, 7 finished; --all shows them"
 
 
 def test_one_finished_task_is_counted_in_the_singular():
-    assert listing.left_out(board(merged={"state": "MERGED"}), []) == "1 more is finished; --all shows it"
+    assert task_list.left_out(board(merged={"state": "MERGED"}), []) == "1 more is finished; --all shows it"

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from cluster.agents.policy.lock_upgrades import loses_upgrade
+from cluster.agents.policy.ecosystems.lock_upgrades import loses_upgrade
 
 
 def lock(packages):

@@ -4,7 +4,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from cluster.agents.policy.memory import GB, MB, RESERVE, Share, parse_size, why_no_room
+from cluster.agents.policy.attempts.memory import GB, MB, RESERVE, Share, parse_size, why_no_room
 from cluster.agents.runner.memory import Memory
 from swoosh.state import AttemptRole
 

@@ -9,13 +9,13 @@ import pytest
 
 from cluster.agents.git.branches import RECORDED, Branches
 from cluster.agents.home import home_of
-from cluster.agents.merging.broken_target import REPAIRS_AGAIN_SECONDS
-from cluster.agents.merging.merger import Merger
+from cluster.agents.merge_queue.broken_target import REPAIRS_AGAIN_SECONDS
+from cluster.agents.merger import Merger
 from cluster.agents.merging.recorded_checks import AGAIN_SECONDS
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.merging.takeover import takeover
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.receipts.store import RECEIPTS_REF
+from cluster.agents.take.manual_merge import takeover
 from cluster.worker.helper import _SharedStreamBoard
 from tests.helpers.merging import Story, sure
 from tests.helpers.worker_world import PROJECT, Killed

@@ -8,11 +8,12 @@ import pytest
 from chaos.simulation.agents.git import CHANGELOG, Objects
 from chaos.simulation.agents.merge_repository import PERSON, FakeMergeRepository
 from chaos.simulation.agents.repository import Clone
+from cluster.agents.checks.result import CheckResult, CheckStatus
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import RemoteAway, RepositoryError
-from cluster.agents.merging.interfaces import CheckResult, CheckStatus, Conflict
+from cluster.agents.merging.interfaces import Conflict
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.target import Committer
+from cluster.agents.policy.commits.model import Committer
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers import gits

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.git.branches import kept_branch, task_branch
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
 from swoosh.state import Delivery, TaskRules
 from tests.helpers.merging import sure
 from tests.helpers.virtual_team import on_virtual_time, story

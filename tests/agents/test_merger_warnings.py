@@ -1,7 +1,7 @@
 """What a merger warns of is in the log for as long as its cause lasts. On virtual time."""
 
-from cluster.agents.policy.merge_problems import Problem
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.problems import Problem
+from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.steps import FORBIDDEN
 from swoosh.state import Delivery
 from tests.helpers.forge_servers.server import reply_of

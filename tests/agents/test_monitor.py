@@ -9,9 +9,9 @@ from cluster.agents.home import Home
 from cluster.agents.local import records
 from cluster.agents.local.files import record_file
 from cluster.agents.local.monitor import Log, Monitor
-from cluster.agents.policy.merge_problems import Problem
+from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.notices import GRACE_MS, Notice, NoticeKind
-from cluster.agents.policy.report import RunRecord, RunState, report_lines, report_of
+from cluster.agents.policy.reports.report import RunRecord, RunState, report_lines, report_of
 from cluster.agents.policy.views.source import Activity
 from cluster.agents.runner.status import AgentStatus
 from cluster.runtime.clock import ManualClock

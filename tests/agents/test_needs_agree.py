@@ -17,10 +17,10 @@ from msgspec.structs import replace
 
 from cluster.agents.home import Home
 from cluster.agents.local import records
-from cluster.agents.policy import notifications
-from cluster.agents.policy.merge_problems import Problem
+from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.notices import Notice, NoticeKind
-from cluster.agents.policy.report import RunRecord, report_lines, report_of
+from cluster.agents.policy.reports import notifications
+from cluster.agents.policy.reports.report import RunRecord, report_lines, report_of
 from cluster.agents.policy.views.routes import view_for
 from cluster.agents.policy.views.slices import at_once
 from cluster.agents.policy.views.source import Activity, LocalAgent, Source

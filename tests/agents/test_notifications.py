@@ -12,7 +12,7 @@ from cluster.agents.home import Home, Membership
 from cluster.agents.notifications import sending, sent
 from cluster.agents.notifications.notifier import END_SECONDS, LOOK_SECONDS, Notifier
 from cluster.agents.page.address import token_of
-from cluster.agents.policy.notifications import (
+from cluster.agents.policy.reports.notifications import (
     EVENTS_PER_SLICE,
     Event,
     Tone,

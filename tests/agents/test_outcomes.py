@@ -2,10 +2,10 @@
 
 import pytest
 
-from cluster.agents.policy import outcomes
-from cluster.agents.policy.availability import ERRORS_UNTIL_BLAMED, RESET_MARGIN_MS, Availability
-from cluster.agents.policy.outcomes import Circumstances, Finished
-from cluster.agents.policy.replies import Approval, Rejection
+from cluster.agents.policy.attempts import outcomes
+from cluster.agents.policy.attempts.availability import ERRORS_UNTIL_BLAMED, RESET_MARGIN_MS, Availability
+from cluster.agents.policy.attempts.outcomes import Circumstances, Finished
+from cluster.agents.policy.attempts.replies import Approval, Rejection
 from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
 from swoosh.client.tasks import Ending, Seen
 from swoosh.state import AgentRequest, AttemptCause, BoardTask, TaskRules

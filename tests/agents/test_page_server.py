@@ -13,14 +13,14 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from cluster.agents.actions.verdicts import COMMENTS_REASON
 from cluster.agents.adapters.events import Message
+from cluster.agents.checks.output import output_file
 from cluster.agents.home import Home, Membership
-from cluster.agents.merging.check_output import output_file
 from cluster.agents.page import checks, node_reads
 from cluster.agents.page.address import store_port, stored_port, token_file, token_of
 from cluster.agents.page.app import application
 from cluster.agents.page.context import NAMES_SECONDS, Page
 from cluster.agents.page.server import serving
-from cluster.agents.policy.page_files import HEADERS
+from cluster.agents.policy.views.page_files import HEADERS
 from cluster.agents.policy.views.source import Activity
 from cluster.agents.runner.status import AgentStatus
 from cluster.runtime.clock import SystemClock

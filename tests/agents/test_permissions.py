@@ -10,7 +10,7 @@ from cluster.agents.adapters.plain import Plain
 from cluster.agents.adapters.registry import NAMES, adapter_for
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local.readiness import check_agents
-from cluster.agents.policy.permissions import denial_warnings, is_untrusted
+from cluster.agents.policy.attempts.permissions import denial_warnings, is_untrusted
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.agents.runner.run_budget import RunBudget
 from cluster.agents.runner.supervisor import Stopped

@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 
 from cluster.agents.plans.notation import write_checklist
 from cluster.agents.plans.reading import parse_plan
-from cluster.agents.policy.plan import ItemState, PlanError, PlanItem
-from cluster.agents.policy.plan_validation import validate
+from cluster.agents.policy.plans.model import ItemState, PlanError, PlanItem
+from cluster.agents.policy.plans.validation import validate
 
 
 def items(text, known=()):

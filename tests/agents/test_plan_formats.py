@@ -9,8 +9,8 @@ import pytest
 
 from cluster.agents.plans.notation import write_checklist
 from cluster.agents.plans.reading import parse_plan, plan_files, read_plan
-from cluster.agents.policy.plan import PlanError, PlanFormat
-from cluster.agents.policy.plan_validation import validate
+from cluster.agents.policy.plans.model import PlanError, PlanFormat
+from cluster.agents.policy.plans.validation import validate
 
 SAMPLES = Path(__file__).parent / "plan_samples"
 MANUAL = Path(__file__).parents[2] / "docs" / "plans.md"

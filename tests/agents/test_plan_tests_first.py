@@ -3,9 +3,9 @@
 import pytest
 
 from cluster.agents.plans.reading import parse_plan
-from cluster.agents.policy.plan import PlanError
-from cluster.agents.policy.plan_summary import how_read
-from cluster.agents.policy.sync import only_add
+from cluster.agents.policy.plans.model import PlanError
+from cluster.agents.policy.plans.summary import how_read
+from cluster.agents.policy.plans.sync import only_add
 from swoosh.state import BoardTask
 
 STORIES = """\

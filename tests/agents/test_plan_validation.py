@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 
 from cluster.agents.plans import reading
 from cluster.agents.plans.reading import parse_plan, read_plan
-from cluster.agents.policy.plan import Plan, PlanError, PlanFormat, PlanItem
-from cluster.agents.policy.plan_validation import validate
+from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItem
+from cluster.agents.policy.plans.validation import validate
 
 TASK = "---\nid: a\ntitle: One\nstatus: To Do\n"
 ISSUE = '{"id": "a", "title": "One"}\n'

@@ -5,11 +5,13 @@ import shlex
 
 import pytest
 
-from cluster.agents.policy import availability, scheduling, status
-from cluster.agents.policy.goals import NewGoal
-from cluster.agents.policy.proposals import faults
-from cluster.agents.policy.report import RunRecord, report_lines, report_of
-from cluster.agents.policy.task_status import Asked, awaited_input
+from cluster.agents.policy.attempts import availability
+from cluster.agents.policy.plans.goals import NewGoal
+from cluster.agents.policy.plans.proposals import faults
+from cluster.agents.policy.reports.report import RunRecord, report_lines, report_of
+from cluster.agents.policy.scheduling import scheduler
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.task_status import Asked, awaited_input
 from cluster.agents.policy.views.needs import Needs, all_done
 from cluster.agents.policy.views.source import Source
 from cluster.agents.runner.planning import CORRECTIONS, Planning
@@ -75,9 +77,9 @@ async def test_faults_go_back_to_the_agent_and_a_person_decides_on_the_valid_pla
     goal = board.tasks[GOAL.id]
     assert (goal.state, goal.evidence, goal.note, goal.failures, goal.claims) == ("DONE", "plan:1", "Two steps.", 0, 1)
     assert goal.attempts[0].base == shop.base and goal.attempts[0].transcript
-    assert "cart" not in board.tasks and scheduling.only_a_person_can_help(board)
-    assert scheduling.reviewable(board, shop.board("bob").client.principal) == []
-    assert status.summary(GOAL.id, await shop.board().read()).endswith(f"; swoosh plan {GOAL.id})")
+    assert "cart" not in board.tasks and scheduler.only_a_person_can_help(board)
+    assert scheduler.reviewable(board, shop.board("bob").client.principal) == []
+    assert task_wording.summary(GOAL.id, await shop.board().read()).endswith(f"; swoosh plan {GOAL.id})")
     told = "alice proposes 2 tasks. Nothing begins before you accept the plan."
     assert await shop.events() == [("A plan to review", told)]
 

@@ -10,7 +10,7 @@ import pytest
 
 from chaos.workload.steer import drive
 from cluster.agents.interfaces import Identity
-from cluster.agents.policy.availability import ERRORS_UNTIL_BLAMED
+from cluster.agents.policy.attempts.availability import ERRORS_UNTIL_BLAMED
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner.idle import IDLE_SECONDS, IdleAgents
 from cluster.agents.runner.memory import Memory

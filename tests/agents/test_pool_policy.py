@@ -4,12 +4,12 @@ from math import inf
 
 import pytest
 
-from cluster.agents.policy import pool
-from cluster.agents.policy.availability import Availability
-from cluster.agents.policy.pool import Finish, Idle, Queue, Quit, Situation, Take, Wait
-from cluster.agents.policy.routing import Workers, worker_pool
+from cluster.agents.policy.attempts import pool
+from cluster.agents.policy.attempts.availability import Availability
+from cluster.agents.policy.attempts.pool import Finish, Idle, Queue, Quit, Situation, Take, Wait
+from cluster.agents.policy.attempts.supervision import Hold
 from cluster.agents.policy.runs import Unavailability
-from cluster.agents.policy.supervision import Hold
+from cluster.agents.policy.scheduling.routing import Workers, worker_pool
 from swoosh import budgets
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.state import (

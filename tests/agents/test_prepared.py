@@ -8,11 +8,11 @@ import os
 
 import pytest
 
+from cluster.agents.checks.running import check
 from cluster.agents.interfaces import Identity, SandboxMode, SetupFailed, SetupInterrupted
 from cluster.agents.local.cleaning.items import Use
 from cluster.agents.local.cleaning.removal import remove, survey
-from cluster.agents.merging.checks import check
-from cluster.agents.merging.trial_run import Progress, trial_run
+from cluster.agents.local.trial_run import Progress, trial_run
 from cluster.agents.policy.ecosystems.python import POETRY
 from cluster.agents.policy.ecosystems.setups import known_setup
 from cluster.agents.workspace import prepared

@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.agents.interfaces import Change, Resumed, Shell
-from cluster.agents.policy.goals import NewGoal
-from cluster.agents.policy.interdiff import approved_commit, interdiff
-from cluster.agents.policy.replies import Approval, signal_in, verdict_in
+from cluster.agents.policy.attempts.replies import Approval, signal_in, verdict_in
+from cluster.agents.policy.plans.goals import NewGoal
+from cluster.agents.policy.submissions.interdiff import approved_commit, interdiff
 from cluster.agents.runner import prompts
 from swoosh.client.tasks import Seen
 from swoosh.state import (

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from cluster.agents.plans.proposal_notation import from_checklist, to_checklist
-from cluster.agents.policy.goals import NewGoal
-from cluster.agents.policy.proposal_text import proposal_text
-from cluster.agents.policy.proposals import EXAMPLE, FILE_BYTES_MAX, as_written, faults, read_proposal
+from cluster.agents.policy.plans.goals import NewGoal
+from cluster.agents.policy.plans.proposal_text import proposal_text
+from cluster.agents.policy.plans.proposals import EXAMPLE, FILE_BYTES_MAX, as_written, faults, read_proposal
 from swoosh.client.tasks import Seen
 from swoosh.regions.board.fields import check_ids
 from swoosh.state import BoardTask, ProposedTask, TaskRules

@@ -2,11 +2,11 @@
 
 import pytest
 
-from cluster.agents.policy.forge import blockers
-from cluster.agents.policy.forge.checks import Below, standing
-from cluster.agents.policy.forge.items import CheckState, ForgeCheck
-from cluster.agents.policy.forge.rules import BranchRules
-from cluster.agents.policy.merge_problems import HEADINGS, Problem
+from cluster.agents.forges.policy.branch_rules import BranchRules
+from cluster.agents.forges.policy.items import CheckState, ForgeCheck
+from cluster.agents.policy.merging.problems import HEADINGS, Problem
+from cluster.agents.pull_requests.policy import blockers
+from cluster.agents.pull_requests.policy.checks import Below, standing
 from swoosh import limits
 from swoosh.state import Delivery
 from tests.helpers.forge_servers.github import GitHubServer

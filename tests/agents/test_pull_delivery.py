@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import Delivery
 from tests.helpers.forge_servers.github import GitHubServer

@@ -7,15 +7,15 @@ from textwrap import dedent
 import pytest
 
 from cluster.agents.interfaces import MergeMissing, Refusal, Shell
-from cluster.agents.merging import pull_commits
+from cluster.agents.merging import pull_request_commits
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.merging.reset import TargetResetter
-from cluster.agents.merging.revert import Reverter
-from cluster.agents.merging.takeover import takeover
-from cluster.agents.policy.forge.text import BREAK
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.inert_text import BREAK
+from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.receipts.format import parse_commit
+from cluster.agents.revert.reverter import Reverter
 from cluster.agents.runner import prompts
+from cluster.agents.take.manual_merge import takeover
+from cluster.agents.target.reset import TargetResetter
 from swoosh.state import Delivery
 from tests.helpers.forge_team import LINES, read, team
 from tests.helpers.merging import sure
@@ -312,7 +312,7 @@ async def test_commits_are_signed_if_the_forge_requires_it_or_the_user_asks(team
 @pytest.mark.extended
 @pytest.mark.parametrize("program", ["exit 1", "exec sleep 600"])
 async def test_work_waits_while_the_signing_program_fails_or_asks(team, tmp_path, monkeypatch, program):
-    monkeypatch.setattr(pull_commits, "SIGNING_SECONDS", 2.0)
+    monkeypatch.setattr(pull_request_commits, "SIGNING_SECONDS", 2.0)
     (tmp_path / "gpg").write_text(f"#!/bin/sh\n{program}\n")
     (tmp_path / "gpg").chmod(0o755)
     team.git("config", "gpg.program", str(tmp_path / "gpg"))

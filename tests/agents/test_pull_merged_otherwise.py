@@ -4,8 +4,8 @@ import pytest
 
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.pull_workspaces import with_dependencies
-from cluster.agents.merging.pull_watcher import PullWatcher
-from cluster.agents.policy.pull_dependencies import delivered_work
+from cluster.agents.policy.tasks.unmerged_dependencies import delivered_work
+from cluster.agents.pull_requests.watcher import PullWatcher
 from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.state import Delivery
 from tests.helpers.merging import sure

@@ -2,7 +2,7 @@
 
 from chaos.simulation.agents.merge_repository import FakeMergeRepository
 from cluster.agents.git.remote import AccessRefused, ContentRefused
-from cluster.agents.policy.report import RunRecord, report_lines, report_of
+from cluster.agents.policy.reports.report import RunRecord, report_lines, report_of
 from swoosh.state import Delivery
 from tests.helpers.merging import sure
 from tests.helpers.virtual_team import on_virtual_time, story

@@ -5,12 +5,9 @@ from dataclasses import replace
 import msgspec
 import pytest
 
-from cluster.agents.policy.forge import check_polling, description
-from cluster.agents.policy.forge.checks import Below, standing
-from cluster.agents.policy.forge.comments import marked
-from cluster.agents.policy.forge.description import Evidence, SignedMerge
-from cluster.agents.policy.forge.feedback import Discussion
-from cluster.agents.policy.forge.items import (
+from cluster.agents.forges.policy.branch_rules import BranchRules
+from cluster.agents.forges.policy.comments import marked
+from cluster.agents.forges.policy.items import (
     CheckState,
     Comment,
     Conversation,
@@ -23,7 +20,10 @@ from cluster.agents.policy.forge.items import (
     ReviewKind,
     Reviews,
 )
-from cluster.agents.policy.forge.pulls import (
+from cluster.agents.policy.attempts.replies import signal_in, summary_in
+from cluster.agents.pull_requests.policy import check_polling, description
+from cluster.agents.pull_requests.policy.checks import Below, standing
+from cluster.agents.pull_requests.policy.decision import (
     Close,
     Decline,
     Post,
@@ -36,8 +36,8 @@ from cluster.agents.policy.forge.pulls import (
     decide,
     for_unrecorded,
 )
-from cluster.agents.policy.forge.rules import BranchRules
-from cluster.agents.policy.replies import signal_in, summary_in
+from cluster.agents.pull_requests.policy.description import Evidence, SignedMerge
+from cluster.agents.pull_requests.policy.feedback import Discussion
 from swoosh import limits
 from swoosh.state import BoardTask, Delivery, Finding, HandledEvents, LineComment, PullRequest, PullState, Wait
 

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from cluster.agents.forges.github_style import quoted_lines
-from cluster.agents.policy.forge.feedback import Discussion, remarks
-from cluster.agents.policy.forge.items import Comment, Conversation, RangeStart, ReviewComment, Reviews
+from cluster.agents.forges.policy.items import Comment, Conversation, RangeStart, ReviewComment, Reviews
+from cluster.agents.pull_requests.policy.feedback import Discussion, remarks
 from swoosh import limits
 from swoosh.state import BoardTask, HandledEvents
 from tests.helpers.forge_servers.github import GitHubServer

@@ -4,9 +4,9 @@ import pytest
 
 from cluster.agents.interfaces import DependenciesUnfit
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.merging.result import outstanding
-from cluster.agents.merging.revert import Reverter
-from cluster.agents.policy.merge_problems import Problem
+from cluster.agents.policy.merging.problems import Problem
+from cluster.agents.revert.reverter import Reverter
+from cluster.agents.take.outstanding import outstanding
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import Delivery
 from tests.helpers.forge_team import LINES, read, team

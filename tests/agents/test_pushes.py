@@ -11,8 +11,8 @@ from cluster.agents.git.remote import Withheld
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.sharing import share_branches
-from cluster.agents.policy.pushes import Failure, Scan, failure_in, remotes_words
-from cluster.agents.policy.status import cause
+from cluster.agents.policy.status.task_wording import cause
+from cluster.agents.policy.submissions.pushes import Failure, Scan, failure_in, remotes_words
 from cluster.agents.runner.pusher import Pusher
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository

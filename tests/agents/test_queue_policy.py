@@ -8,8 +8,9 @@ from hashlib import sha1
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.agents.policy import queue
-from cluster.agents.policy.queue import Candidate, Results
+from cluster.agents.merge_queue.policy import decision
+from cluster.agents.merge_queue.policy.decision import Candidate
+from cluster.agents.policy.merging.check_results import Results
 from swoosh.merkle import MerkleMap
 from swoosh.regions.board.checks import CheckedSubmission, CheckReport, with_check
 from swoosh.state import BoardTask, MergeQueue, TaskRules, Tasks
@@ -40,23 +41,23 @@ class Play:
         while self.waiting:
             results, row = self.results(), []
             for name in self.waiting:
-                if len(row) >= queue.row_length(results, self.board.entries[name].checks or ()):
+                if len(row) >= decision.row_length(results, self.board.entries[name].checks or ()):
                     break
                 files = tree([*self.merged, *(each.task for each in row), name])
                 if not results.is_no_repair(files):
                     row.append(Candidate(name, files, self.board.entries[name].checks or ()))
-            match queue.decide(row, results, retest=retest):
-                case queue.CheckBatch(size):
+            match decision.decide(row, results, retest=retest):
+                case decision.CheckBatch(size):
                     self.check("batch", [each.task for each in row[:size]])
-                case queue.CheckTarget():
+                case decision.CheckTarget():
                     self.check("target", [])
                     retest = False
-                case queue.Land(size, _):
+                case decision.Land(size, _):
                     self.merged += [each.task for each in row[:size]]
                     assert tree(self.merged) in self.passed
-                case queue.Blame():
+                case decision.Blame():
                     self.blamed.append(row[0].task)
-                case queue.TargetBroken():
+                case decision.TargetBroken():
                     break
             self.waiting = [name for name in self.waiting if name not in {*self.merged, *self.blamed}]
             assert len(self.sizes) < 2_000, "the queue makes no progress"

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy import status
-from cluster.agents.policy.queue_status import IDLE_MS, check_lines, queue_status
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.queue_status import IDLE_MS, check_lines, queue_status
 from swoosh.client.tasks import Seen
 from swoosh.state import BoardTask, Check, MergeQueue, RunningCheck, TaskRules, Wait
 
@@ -25,7 +25,7 @@ def test_a_merged_task_looks_checked_only_if_a_check_command_has_passed(checks, 
     task = BoardTask("Write it", state="MERGED", checks=tuple(checks))
     (told,) = check_lines(task, lambda _: None)
     assert told.startswith(line)
-    assert ("unchecked" in status.summary("a", Seen(RULES, {"a": task}))) == ("unchecked" in line)
+    assert ("unchecked" in task_wording.summary("a", Seen(RULES, {"a": task}))) == ("unchecked" in line)
 
 
 def test_a_check_whose_merger_has_died_is_over_at_its_time_limit():
@@ -45,7 +45,7 @@ def test_a_check_whose_merger_has_died_is_over_at_its_time_limit():
 def test_a_task_says_after_which_other_one_it_is_redone():
     conflicted = BoardTask("", wait=Wait("conflict", "in list"), conflicts=("list",))
     board = Seen(RULES, {"a": replace(conflicted, state="CLAIMED"), "b": replace(conflicted, number=1)})
-    assert status.cause("b", board) == "redone after a, which conflicts in the same files"
+    assert task_wording.cause("b", board) == "redone after a, which conflicts in the same files"
 
 
 def test_a_reason_to_wait_goes_before_a_check_that_a_stopped_merger_has_begun():

@@ -3,20 +3,21 @@
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy import goals, listing
-from cluster.agents.policy.forge import pulls
-from cluster.agents.policy.news import news
-from cluster.agents.policy.permissions import is_untrusted
-from cluster.agents.policy.pull_dependencies import unmerged_dependencies
-from cluster.agents.policy.report import RunRecord, report_lines, report_of
-from cluster.agents.policy.revert import is_reverted, source_for
-from cluster.agents.policy.sync import only_add
+from cluster.agents.policy.attempts.permissions import is_untrusted
+from cluster.agents.policy.plans import goals
+from cluster.agents.policy.plans.sync import only_add
+from cluster.agents.policy.reports import task_list
+from cluster.agents.policy.reports.news import news
+from cluster.agents.policy.reports.report import RunRecord, report_lines, report_of
+from cluster.agents.policy.tasks.revert import is_reverted, source_for
+from cluster.agents.policy.tasks.unmerged_dependencies import unmerged_dependencies
 from cluster.agents.policy.views.board import Selection, board_view
 from cluster.agents.policy.views.graph import graph_view
 from cluster.agents.policy.views.needs import all_done
 from cluster.agents.policy.views.slices import at_once
 from cluster.agents.policy.views.source import Source
 from cluster.agents.policy.views.task import task_view
+from cluster.agents.pull_requests.policy import decision
 from cluster.agents.runner import background
 from swoosh.client.task_index import IndexedTasks
 from swoosh.client.tasks import Seen, Snapshot
@@ -138,7 +139,7 @@ def source_of(board):
 def test_lists_count_removed_tasks_and_a_removal_is_no_news():
     assert (AFTER.removed, AFTER.in_state("MERGED", "ACCEPTED", "DROPPED")) == (list(REMOVED), ["newer"])
     assert (AFTER.totals.finished, AFTER.ready) == (BEFORE.totals.finished, ["open"])
-    assert listing.left_out(AFTER, ["open"]) == "1 more is finished; --all shows it"
+    assert task_list.left_out(AFTER, ["open"]) == "1 more is finished; --all shows it"
     assert not list(news(BEFORE, AFTER))
     record = RunRecord(project="atlas", as_of_ms=1, rules=AFTER.rules, tasks=AFTER.tasks)
     report = report_of(record, now_ms=1, cluster_answers=True, commits=None, take_over=None, log="")
@@ -192,4 +193,4 @@ def test_a_stack_of_pull_requests_reaches_through_a_removed_task():
         "top": BoardTask("Top", after=("between",)),
     }
     assert unmerged_dependencies("top", tasks) == (Dependency("lowest", COMMIT),)
-    assert not pulls.is_followed(tasks["between"])
+    assert not decision.is_followed(tasks["between"])

@@ -5,14 +5,14 @@ import pytest
 from chaos.workload import merges
 from cluster.agents.home import home_of
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.merging.reset import TargetResetter
-from cluster.agents.merging.result import outstanding
-from cluster.agents.merging.user_revert import revert_task
-from cluster.agents.policy.result import result_of
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.status.result import result_of
 from cluster.agents.receipts.audit import Demands, audit
 from cluster.agents.receipts.history import read_history
-from cluster.agents.taking.taker import Request
+from cluster.agents.revert.request import revert_task
+from cluster.agents.take.outstanding import outstanding
+from cluster.agents.take.taker import Request
+from cluster.agents.target.reset import TargetResetter
 from tests.agents.test_following import has_receipt, story
 from tests.agents.test_pull_stacks import plan, subjects
 from tests.helpers.forge_team import LINES, team

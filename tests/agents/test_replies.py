@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.agents.policy.replies import (
+from cluster.agents.policy.attempts.replies import (
     Approval,
     Complete,
     GivingUp,

@@ -7,10 +7,11 @@ from msgspec.structs import replace
 from cluster.agents.home import Home
 from cluster.agents.local import records
 from cluster.agents.local.files import record_file
-from cluster.agents.policy import listing, status
-from cluster.agents.policy.news import news
-from cluster.agents.policy.replies import UNCHANGED
-from cluster.agents.policy.report import RunRecord, RunState, report_lines, report_of
+from cluster.agents.policy.attempts.replies import UNCHANGED
+from cluster.agents.policy.reports import task_list
+from cluster.agents.policy.reports.news import news
+from cluster.agents.policy.reports.report import RunRecord, RunState, report_lines, report_of
+from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.views.source import Activity, LocalAgent
 from swoosh.client.tasks import Seen
 from swoosh.state import (
@@ -214,14 +215,14 @@ def test_a_target_that_may_have_removed_history_is_not_offered_for_merging():
 
 def test_the_list_of_tasks_ends_with_the_same_needs():
     source = replace(RECORD, queue=LEFT_OUT).source(60_000)
-    assert {f"  {need}" for need in report(queue=LEFT_OUT).needs_you} < set(listing.footer(source, list(TASKS)))
-    shortened = "".join(listing.footer(source, ["asked"]))
+    assert {f"  {need}" for need in report(queue=LEFT_OUT).needs_you} < set(task_list.footer(source, list(TASKS)))
+    shortened = "".join(task_list.footer(source, ["asked"]))
     assert "your commits:" in shortened and "held:" not in shortened and "More tasks need you" in shortened
 
 
 def test_a_verdict_without_a_reason_is_a_sentence():
     board = Seen(TaskRules(), {"parser": replace(TASKS["accepted"], verdicts={"pam": Verdict("approve")})})
-    assert "A reviewer approves it" in status.details("parser", board)
+    assert "A reviewer approves it" in task_wording.details("parser", board)
 
 
 def test_a_task_that_needed_no_change_is_not_counted_as_waiting_for_its_merge():

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy.report import RunRecord, RunState, report_lines, report_of
-from cluster.agents.policy.result import Outstanding, Size, result_of
+from cluster.agents.policy.reports.report import RunRecord, RunState, report_lines, report_of
+from cluster.agents.policy.status.result import Outstanding, Size, result_of
 from swoosh.client.tasks import Seen
 from swoosh.state import BoardTask, Check, EvidenceRun, Finding, TaskRules, Usage, UsageTotal
 

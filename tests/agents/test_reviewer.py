@@ -7,7 +7,7 @@ import pytest
 
 from cluster.agents.git.command import AGENTS_AT
 from cluster.agents.interfaces import Identity, RepositoryError
-from cluster.agents.policy import scheduling
+from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.workspace.workspace import GitWorkspace
 from cluster.runtime.randomness import SystemEntropy
@@ -81,12 +81,12 @@ async def test_a_reviewer_that_cannot_work_rejects_nothing(story, script):
 
 @pytest.mark.parametrize(("script", "reviews"), [("echo 'Verdict: hm'", 3), ("echo 'QUESTION: Is that wanted?'", 1)])
 async def test_a_submission_without_a_verdict_is_left_to_a_person(story, monkeypatch, script, reviews):
-    monkeypatch.setattr("cluster.agents.policy.reviews.AGAIN_SECONDS", 0)
+    monkeypatch.setattr("cluster.agents.policy.scheduling.review_limits.AGAIN_SECONDS", 0)
     assert await story.run("bob", script, kind=Reviewer, once=False, until_done=True)
     board = await story.board().read()
     task = board.tasks["parser"]
     assert (task.state, task.failures, len(task.attempts)) == ("DONE", 0, 1 + reviews)
-    assert scheduling.needs_a_person(task, board.rules)
+    assert scheduler.needs_a_person(task, board.rules)
 
 
 async def test_reviewers_with_the_same_command_do_not_repeat_a_review_without_a_verdict(story):
@@ -139,7 +139,7 @@ async def test_what_a_test_suite_has_printed_for_one_task_does_not_change_how_it
 
 
 async def test_after_an_unclear_verdict_an_exit_code_does_not_approve_the_same_submission(story, tmp_path, monkeypatch):
-    monkeypatch.setattr("cluster.agents.policy.reviews.AGAIN_SECONDS", 0)
+    monkeypatch.setattr("cluster.agents.policy.scheduling.review_limits.AGAIN_SECONDS", 0)
     script = f"mkdir {tmp_path}/asked && echo 'I cannot APPROVE this' || echo 'It lacks a test.'"
     async with story.agent("bob", script, kind=Reviewer, once=True) as agent:
         assert [await agent.run(), await agent.run()] == [False, False]

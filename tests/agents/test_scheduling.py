@@ -3,8 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy import outcomes, scheduling
-from cluster.agents.policy.replies import GivingUp
+from cluster.agents.policy.attempts import outcomes
+from cluster.agents.policy.attempts.replies import GivingUp
+from cluster.agents.policy.scheduling import scheduler
 from swoosh.client.tasks import Ending, Seen
 from swoosh.state import Attempt, BoardTask, TaskRules, Verdict, Wait
 
@@ -31,7 +32,7 @@ MERGED, QUESTION = task("MERGED"), task("STUCK", wait=Wait("question", "Which?")
 
 def test_conflicts_go_first_and_dependencies_wait():
     tasks = board(a=task(), b=task(after=("a",)), c=task(), d=task(wait=Wait("conflict", "in readme")))
-    assert scheduling.claimable(tasks) == ["d", "a", "c"]
+    assert scheduler.claimable(tasks) == ["d", "a", "c"]
 
 
 @pytest.mark.parametrize(
@@ -48,7 +49,7 @@ def test_conflicts_go_first_and_dependencies_wait():
     ],
 )
 def test_a_blocked_task_wakes_after_its_merges_or_when_nothing_else_is_under_way(tasks, claimable):
-    assert scheduling.claimable(tasks) == claimable
+    assert scheduler.claimable(tasks) == claimable
 
 
 @pytest.mark.parametrize(
@@ -88,7 +89,7 @@ def test_nobody_reviews_what_they_wrote_or_judged_or_what_is_held():
         held=task("DONE", holds=("a secret",)),
         other=task("DONE", owner="bo"),
     )
-    assert scheduling.reviewable(tasks, "ada") == ["other"]
+    assert scheduler.reviewable(tasks, "ada") == ["other"]
 
 
 @pytest.mark.parametrize(
@@ -108,7 +109,7 @@ def test_nobody_reviews_what_they_wrote_or_judged_or_what_is_held():
     ],
 )
 def test_agents_are_done_when_only_a_person_can_help(tasks, is_over):
-    assert scheduling.only_a_person_can_help(tasks) == is_over
+    assert scheduler.only_a_person_can_help(tasks) == is_over
 
 
 # --- conflicts --------------------------------------------------------------------------------------------------------
@@ -123,8 +124,8 @@ REVIEWED_BEFORE = (attempt("submitted", "review"),)
 
 def test_tasks_that_conflicted_in_the_same_file_are_redone_one_after_the_other():
     tasks = board(new=task(), a=conflicted("x"), b=conflicted("x", "y"), c=conflicted("y"), d=conflicted("z", "x"))
-    assert scheduling.claimable(tasks) == ["a", "c", "new"]
-    assert [scheduling.redone_after(tasks, name) for name in tasks.tasks] == [None, None, "a", None, "a"]
+    assert scheduler.claimable(tasks) == ["a", "c", "new"]
+    assert [scheduler.redone_after(tasks, name) for name in tasks.tasks] == [None, None, "a", None, "a"]
 
 
 @pytest.mark.parametrize(
@@ -134,8 +135,8 @@ def test_tasks_that_conflicted_in_the_same_file_are_redone_one_after_the_other()
 )
 def test_a_conflicted_task_waits_for_one_that_is_under_way(other):
     tasks = board(a=conflicted("x"), b=replace(other, conflicts=("x",)))
-    assert (scheduling.claimable(tasks), scheduling.redone_after(tasks, "a")) == ([], "b")
-    assert not scheduling.only_a_person_can_help(tasks)
+    assert (scheduler.claimable(tasks), scheduler.redone_after(tasks, "a")) == ([], "b")
+    assert not scheduler.only_a_person_can_help(tasks)
 
 
 @pytest.mark.parametrize(
@@ -156,4 +157,4 @@ def test_a_conflicted_task_waits_for_one_that_is_under_way(other):
 )
 def test_a_conflicted_task_does_not_wait_for_one_that_may_never_move(other):
     tasks = board(a=replace(other, conflicts=("x",)), b=conflicted("x"))
-    assert (scheduling.claimable(tasks)[0], scheduling.redone_after(tasks, "b")) == ("b", None)
+    assert (scheduler.claimable(tasks)[0], scheduler.redone_after(tasks, "b")) == ("b", None)

@@ -13,12 +13,12 @@ import pytest
 from chaos.workload import steer
 from cluster.agents.evidence.checker import GitChecker
 from cluster.agents.evidence.examiner import Examiner
+from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
 from cluster.agents.mcp.session import LEASE_SECONDS, Session
 from cluster.agents.mcp.tools import NotDone, Tools
-from cluster.agents.policy.evidence.conclusions import EvidenceMode
 from cluster.agents.runner import connection
 from cluster.agents.runner.attempt import ClaimLost, NotAccepted
 from cluster.agents.runner.connection import Connection

@@ -4,10 +4,10 @@ import os
 
 import pytest
 
+from cluster.agents.evidence.policy.reports import NoReport, Report, missing_from
+from cluster.agents.evidence.policy.results import result_of
 from cluster.agents.evidence.reporting import BYTES_MAX, Reporting
 from cluster.agents.policy.ecosystems.model import Runner
-from cluster.agents.policy.evidence.reports import NoReport, Report, missing_from
-from cluster.agents.policy.evidence.results import result_of
 from cluster.agents.policy.runs import Exit, Stop
 
 JUNIT = '<testsuite><testcase name="%s"/></testsuite>'

@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from chaos.workload.steer import drive
 from cluster.agents.local.project import store_rules
-from cluster.agents.policy.goals import NewGoal
+from cluster.agents.policy.plans.goals import NewGoal
 from cluster.agents.policy.rules import RuleOptions, rules_with
-from cluster.agents.policy.start import BoardOptions, ChangeRules, Rights, SetBudgets, decide, rule_steps
+from cluster.agents.policy.startup.start import BoardOptions, ChangeRules, Rights, SetBudgets, decide, rule_steps
 from swoosh.client import Accepted, Board
 from swoosh.client.transport import SystemEntropy
 from swoosh.state import AnsweredQuestion, Budget, Delivery, TaskRules

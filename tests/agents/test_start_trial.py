@@ -10,7 +10,7 @@ from cluster.agents.interfaces import SandboxMode, SetupFailed
 from cluster.agents.local import trial
 from cluster.agents.local.trial import Trials
 from cluster.agents.local.unseen import UnseenFiles, start_folder
-from cluster.agents.policy.start import BoardOptions, Rights, Start
+from cluster.agents.policy.startup.start import BoardOptions, Rights, Start
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import SystemClock
 from swoosh.client.tasks import Seen

@@ -3,8 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy import news, status
-from cluster.agents.policy.task_status import status_of
+from cluster.agents.policy.reports import news
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.task_status import status_of
 from swoosh.client.tasks import Seen
 from swoosh.state import (
     AnsweredQuestion,
@@ -99,12 +100,12 @@ def unavailable(cause, until_ms=0):
     ],
 )
 def test_why_a_task_waits(parser, cause):
-    assert status.cause("parser", board(parser)) == cause
+    assert task_wording.cause("parser", board(parser)) == cause
 
 
 @pytest.mark.parametrize("cause", AttemptCause)
 def test_every_cause_has_words(cause):
-    assert cause in status._CAUSES
+    assert cause in task_wording._CAUSES
 
 
 @pytest.mark.parametrize(
@@ -118,7 +119,7 @@ def test_every_cause_has_words(cause):
     ],
 )
 def test_what_a_person_can_do(parser, command):
-    assert status.next_step("parser", parser, status_of("parser", board(parser))) == command
+    assert task_wording.next_step("parser", parser, status_of("parser", board(parser))) == command
 
 
 @pytest.mark.parametrize(
@@ -132,7 +133,7 @@ def test_what_a_person_can_do(parser, command):
     ],
 )
 def test_unknown_usage_is_not_zero(usage, text):
-    assert status.usage_text(usage) == text
+    assert task_wording.usage_text(usage) == text
 
 
 def test_a_question_is_no_failure_in_the_news():
@@ -164,11 +165,11 @@ def test_text_from_others_stays_one_plain_line(state, outcome):
     parser = task(state, commit=WORK, attempts=attempts, verdicts={"cy": Verdict("reject", FOREIGN)}, **texts, **lists)
     parser = replace(parser, wait=Wait(outcome, FOREIGN)) if outcome else parser
     seen = board(parser)
-    lines = [status.summary("parser", seen), *status.details("parser", seen), *told({}, seen.tasks)]
+    lines = [task_wording.summary("parser", seen), *task_wording.details("parser", seen), *told({}, seen.tasks)]
     lines += [
-        status.cause("parser", seen) or "",
+        task_wording.cause("parser", seen) or "",
         news.sentence("parser", seen),
-        *map(status.attempt_line, attempts),
+        *map(task_wording.attempt_line, attempts),
     ]
     assert [line for line in lines if not line.isprintable()] == []
 
@@ -177,7 +178,9 @@ def test_a_task_shows_its_pull_request_and_the_comments_that_it_must_follow():
     pull = PullRequest(4, "https://forge.example/pulls/4", WORK)
     comments = (LineComment("parser.py", 3, FOREIGN),)
     rejection = PastVerdict(1, WORK, "gitea:grace", "reject", NOW, "Use tabs", comments)
-    lines = list(status.details("parser", board(task(commit=WORK, pull_request=pull, past_verdicts=(rejection,)))))
+    lines = list(
+        task_wording.details("parser", board(task(commit=WORK, pull_request=pull, past_verdicts=(rejection,))))
+    )
     assert lines[0] == "Pull request (open): https://forge.example/pulls/4"
     assert lines[1].startswith("Comment on parser.py:3: one parser is merged")
 

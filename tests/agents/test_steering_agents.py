@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.interfaces import Shell
-from cluster.agents.policy import supervision
+from cluster.agents.policy.attempts import supervision
 from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
 from cluster.agents.runner import attempt, pool, supervisor, worker
 from cluster.agents.runner.reviewer import Reviewer

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.policy.paths import literal, matches
-from cluster.agents.policy.submission import (
+from cluster.agents.policy.submissions.gate_rules import (
     LARGE_BYTES,
     NOTHING_CHANGED,
     FileChange,

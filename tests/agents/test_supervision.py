@@ -3,8 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy import agent_requests, scheduling, supervision
-from cluster.agents.policy.supervision import Answer, Lost, Running, Tell
+from cluster.agents.policy.attempts import agent_requests, supervision
+from cluster.agents.policy.attempts.supervision import Answer, Lost, Running, Tell
+from cluster.agents.policy.scheduling import scheduler
 from swoosh import budgets, limits
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.state import (
@@ -107,13 +108,13 @@ def test_a_review_stops_for_its_own_usage_and_when_it_is_not_needed():
 
 def test_a_submission_without_a_budget_for_its_review_needs_a_person():
     seen = board(replace(SUBMITTED, used=UsageTotal(Usage(100))), task_budget=Budget(100)).board
-    assert scheduling.reviewable(seen, "bob") == [] and scheduling.only_a_person_can_help(seen)
+    assert scheduler.reviewable(seen, "bob") == [] and scheduler.only_a_person_can_help(seen)
 
 
 @pytest.mark.parametrize("cause", ["stopped", "budget"])
 def test_a_task_that_needs_a_stopped_one_waits_without_losing_a_try(cause):
     seen = Seen(TaskRules(), {"it": CLAIMED, "first": BoardTask("Begin", state="STUCK", wait=Wait(cause, "why"))})
-    assert scheduling.others_can_help(seen, "it", 0)
+    assert scheduler.others_can_help(seen, "it", 0)
 
 
 def test_a_request_is_cleaned_and_says_if_it_is_cut():

@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from chaos.workload.solo import the_chart
-from cluster.agents.policy.plan import ItemGroup, ItemState, Plan, PlanError, PlanFormat, PlanItem
-from cluster.agents.policy.sync import Change, Checkout, follow, only_add
-from cluster.agents.policy.sync_steps import StepKind, closing_circles, in_steps, new_orders
+from cluster.agents.policy.plans.model import ItemGroup, ItemState, Plan, PlanError, PlanFormat, PlanItem
+from cluster.agents.policy.plans.sync import Change, Checkout, follow, only_add
+from cluster.agents.policy.plans.sync_steps import StepKind, closing_circles, in_steps, new_orders
 from swoosh import canonical, limits
 from swoosh.outcome import Accepted
 from swoosh.state import ORDER_STEP

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from chaos.workload import merges
 from cluster.agents.git.command import GitError
-from cluster.agents.taking.destination import CheckoutUnfinished, restore_checkout
-from cluster.agents.taking.taker import Request
+from cluster.agents.take.destination import CheckoutUnfinished, restore_checkout
+from cluster.agents.take.taker import Request
 from swoosh.client.tasks import Seen
 from swoosh.state import TaskRules
 from tests.agents.test_audit_changes import audited

@@ -2,9 +2,9 @@
 
 import pytest
 
-from cluster.agents.policy.take import Offer, choose, has_passed
-from cluster.agents.policy.take_messages import messages_for
-from cluster.agents.policy.trailers import ChangeName, changes_named
+from cluster.agents.policy.commits.change_trailer import ChangeName, changes_named
+from cluster.agents.policy.commits.user_messages import messages_for
+from cluster.agents.take.policy.selection import Offer, choose, has_passed
 from swoosh.state import BoardTask, Check, MergeQueue, TaskRules
 
 TASKS = {

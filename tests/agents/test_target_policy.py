@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.agents.policy.target import Commit, Committer, Drift, Remedy, foreign_commits, landed, remedy
+from cluster.agents.policy.commits.model import Commit, Committer
+from cluster.agents.policy.merging.target import Drift, Remedy, foreign_commits, landed, remedy
 from swoosh.state import BoardTask, Check
 
 PASSED, FAILED = Check(2, "batch", "tree-b", "", "passed"), Check(1, "batch", "tree-a", "", "failed")

@@ -5,10 +5,11 @@ import random
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy import scheduling, status
-from cluster.agents.policy.file_hints import ExpectedFiles
-from cluster.agents.policy.report import RunRecord, RunState
-from cluster.agents.policy.routing import HANDOVER_MS, Workers, worker_pool
+from cluster.agents.policy.reports.report import RunRecord, RunState
+from cluster.agents.policy.scheduling import scheduler
+from cluster.agents.policy.scheduling.file_hints import ExpectedFiles
+from cluster.agents.policy.scheduling.routing import HANDOVER_MS, Workers, worker_pool
+from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.views.agents import agents_of
 from cluster.agents.policy.views.needs import Needs
 from cluster.agents.policy.views.source import Activity, LocalAgent, Source
@@ -36,7 +37,7 @@ def attempts(outcome, *kinds):
 
 
 def offered(seen, pool=CLAUDE, *others, chosen=(), now=NOW):
-    return "".join(scheduling.Offers(seen, Workers([pool, *others], now)).for_pool(pool, chosen))
+    return "".join(scheduler.Offers(seen, Workers([pool, *others], now)).for_pool(pool, chosen))
 
 
 # --- the order --------------------------------------------------------------------------------------------------------
@@ -73,7 +74,7 @@ def test_the_kept_order_equals_a_new_one_after_any_change():
         changes += [{"priority": chance.randrange(5)}, {"order": number}]
         changes += [{"after": tuple(chance.sample(earlier, min(len(earlier), 2)))}] * 2
         tasks = tasks.with_changes({name: replace(tasks.get(name, task(number=number)), **chance.choice(changes))})
-        kept, new = (scheduling.claimable(Seen(TaskRules(), each)) for each in (tasks, dict(tasks)))
+        kept, new = (scheduler.claimable(Seen(TaskRules(), each)) for each in (tasks, dict(tasks)))
         assert kept == new
 
 
@@ -82,7 +83,7 @@ def test_working_through_a_long_chain_computes_the_order_once(monkeypatch):
     monkeypatch.setattr(task_order, "ranks", lambda *arguments: calls.append(1) or ranks(*arguments))
     tasks = board(**{f"t{number}": task(after=[f"t{number - 1}"][:number]) for number in range(3_000)}).tasks
     for name in ("t0", "t1", "t2"):
-        assert scheduling.claimable(Seen(TaskRules(), tasks)) == index_of(tasks).names(Group.READY) == [name]
+        assert scheduler.claimable(Seen(TaskRules(), tasks)) == index_of(tasks).names(Group.READY) == [name]
         for state in ("CLAIMED", "DONE", "ACCEPTED", "MERGED"):
             tasks = tasks.with_changes({name: replace(tasks[name], state=state)})
     assert len(calls) == 1
@@ -90,7 +91,7 @@ def test_working_through_a_long_chain_computes_the_order_once(monkeypatch):
 
 def taken(seen, idle=1, now=NOW, has_reviewers=False, size=5):
     pool = replace(CLAUDE, size=size)
-    offers = scheduling.Offers(seen, Workers([pool], now), has_reviewers=has_reviewers)
+    offers = scheduler.Offers(seen, Workers([pool], now), has_reviewers=has_reviewers)
     return "".join(offers.without_waiting(offers.for_pool(pool), pool, idle))
 
 
@@ -157,8 +158,8 @@ def test_a_worker_needs_all_labels_of_a_task(labels, names):
 
 def test_a_task_that_nobody_can_take_holds_nothing_up():
     lonely, workers = task(labels=("gpu",), conflicts=("a.py",), wait=CONFLICT), Workers([CLAUDE], NOW)
-    assert scheduling.only_a_person_can_help(board(a=lonely, b=task(after="a")), workers)
-    assert not scheduling.only_a_person_can_help(board(a=lonely), Workers([worker_pool(["gpu"])], NOW))
+    assert scheduler.only_a_person_can_help(board(a=lonely, b=task(after="a")), workers)
+    assert not scheduler.only_a_person_can_help(board(a=lonely), Workers([worker_pool(["gpu"])], NOW))
     assert offered(board(a=lonely, b=task(conflicts=("a.py",), wait=CONFLICT))) == "b"
     assert offered(board(a=lonely, b=task(wait=Wait("blocked", "not yet", 5)))) == "b"
 
@@ -171,7 +172,7 @@ def failed(*kinds, outcome="failed", **more):
 def test_a_failed_task_is_left_to_another_kind_for_a_while(outcome):
     seen = failed("claude", outcome=outcome)
     assert (offered(seen, CLAUDE, CODEX), offered(seen, CODEX, CLAUDE)) == ("", "a")
-    assert status.cause("a", seen, workers=Workers([CLAUDE, CODEX], NOW)) == "left to codex after a failure: no"
+    assert task_wording.cause("a", seen, workers=Workers([CLAUDE, CODEX], NOW)) == "left to codex after a failure: no"
     assert offered(seen, CLAUDE, CODEX, now=NOW + HANDOVER_MS) == "a"
 
 

@@ -6,7 +6,7 @@ from cluster.agents.git.command import Git, GitError
 from cluster.agents.interfaces import RemoteAway, RepositoryError
 from cluster.agents.merging.interfaces import Conflict
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.target import Committer
+from cluster.agents.policy.commits.model import Committer
 from cluster.runtime.clock import SystemClock
 from tests.helpers.workspaces import COMMIT, RULES, User, user
 

@@ -2,10 +2,10 @@
 
 import pytest
 
+from cluster.agents.checks.result import CheckStatus
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode, SetupFailed
-from cluster.agents.merging.interfaces import CheckStatus
-from cluster.agents.merging.trial_run import Progress, trial_run
+from cluster.agents.local.trial_run import Progress, trial_run
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.policy.usage import budget_setting, budget_use, cost_warning, parse_budget, tokens_text, used
+from cluster.agents.policy.status.usage import budget_setting, budget_use, cost_warning, parse_budget, tokens_text, used
 from swoosh.state import BoardTask, Budget, Usage, UsageTotal
 
 

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy.merge_problems import Problem
+from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.notices import GRACE_MS, Notice, NoticeKind
 from cluster.agents.policy.views import graph
 from cluster.agents.policy.views.needs import Needs, all_done

@@ -9,7 +9,7 @@ import pytest
 
 from chaos.workload.solo import Solo
 from cluster.agents.interfaces import RepositoryError, Shell
-from cluster.agents.policy import availability
+from cluster.agents.policy.attempts import availability
 from cluster.agents.runner import connection, prompts
 from cluster.agents.steps import FORBIDDEN
 from cluster.agents.workspace.repository import GitRepository

@@ -12,13 +12,13 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from cluster.agents.actions.base import SECRET_REMOVED, NotAccepted, Sender
 from cluster.agents.actions.tasks import Dependents, Drop
-from cluster.agents.forges.issue_sync import IssueSync
 from cluster.agents.home import Home, Membership
+from cluster.agents.issues.driver import IssueSync
 from cluster.agents.page.actions import ACTIONS
 from cluster.agents.page.address import token_of
 from cluster.agents.page.app import application
 from cluster.agents.page.context import Page
-from cluster.agents.policy.goals import NewGoal
+from cluster.agents.policy.plans.goals import NewGoal
 from cluster.cli.choices import Choice
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Key, Unknown

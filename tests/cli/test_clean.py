@@ -6,10 +6,10 @@ import shutil
 
 import pytest
 
+from cluster.agents.checks import caches
 from cluster.agents.home import Membership, clone_of
 from cluster.agents.local.cleaning import removal
 from cluster.agents.local.cleaning.items import Use
-from cluster.agents.merging import caches
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.names import hold, hold_name
 from cluster.agents.workspace import location

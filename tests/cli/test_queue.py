@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from cluster.agents.policy import history
+from cluster.agents.policy.reports import log_entries
 from swoosh.hashing import digest
 
 WORK, TREE, TIP, OUTPUT = "1" * 40, "2" * 40, "3" * 40, digest("test", "output")
@@ -93,4 +93,4 @@ async def test_the_log_says_who_did_what_to_a_task(operator, step):
     verdict = next(each for each in records if each["transition_name"] == "TASK_JUDGED")
     assert (verdict["signer_name"], verdict["tasks"]) == ("operator", ["parser"])
     del verdict["logged_inputs"]  # as statechart 4 has recorded it
-    assert history.describe(verdict, {verdict["signer"]: "pat"}) == "pat gave a verdict on parser"
+    assert log_entries.describe(verdict, {verdict["signer"]: "pat"}) == "pat gave a verdict on parser"

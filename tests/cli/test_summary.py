@@ -6,7 +6,7 @@ import sys
 from msgspec.structs import replace
 from rich.console import Console
 
-from cluster.agents.policy.report import RunRecord
+from cluster.agents.policy.reports.report import RunRecord
 from cluster.agents.runner.status import Activity, AgentStatus
 from cluster.cli.summary import Terminal, summary
 from swoosh.state import BoardTask, Budget, ProjectUsage, TaskRules, Usage, UsageTotal, Wait

@@ -18,8 +18,8 @@ from cluster.agents.local.node_ports import choose_base_port
 from cluster.agents.local.project import check_new_base
 from cluster.agents.local.trial import find_checks
 from cluster.agents.names import hold
-from cluster.agents.policy.report import RunRecord
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.reports.report import RunRecord
 from cluster.cli.local_cluster import LocalServer
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.together import end_in_order

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from chaos.workload.steer import drive
-from cluster.agents.policy import scheduling
+from cluster.agents.policy.scheduling import scheduler
 from cluster.node import boards
 from swoosh.client import Board, Client, Key, Rejected, Unavailable, board_view
 from swoosh.client.board_view import BoardView
@@ -118,10 +118,10 @@ async def test_the_view_equals_a_whole_read_after_any_steps_gaps_and_restarts(se
         earlier.append((await reader.read_with_queue(), whole))
         assert_same(*earlier[-1])
         part = await reader.excerpt(chance.choice([*whole[0].tasks, "nothing"]), each=chance.randrange(2))
-        assert (part.queue, scheduling.merges(part.board)) == (whole[1], scheduling.merges(whole[0]))
+        assert (part.queue, scheduler.merges(part.board)) == (whole[1], scheduler.merges(whole[0]))
         for name in part.shown:
             assert part.board.tasks[name].waits_for(part.board.tasks) == whole[0].tasks[name].waits_for(whole[0].tasks)
-            assert scheduling.redone_after(part.board, name) == scheduling.redone_after(whole[0], name)
+            assert scheduler.redone_after(part.board, name) == scheduler.redone_after(whole[0], name)
     for read, whole in earlier:
         assert_same(read, whole)
     for ((before, _), _), ((after, _), _) in combinations(earlier[::4], 2):
@@ -161,7 +161,7 @@ async def test_a_read_fetches_and_examines_only_what_has_changed(monkeypatch):
     examined.clear()
     before, seen = seen, await board.read()
     assert index_of(seen.tasks).changed_since(index_of(before.tasks)) == ["t7"]
-    assert len(scheduling.claimable(seen)) == 99 and not scheduling.only_a_person_can_help(seen)
+    assert len(scheduler.claimable(seen)) == 99 and not scheduler.only_a_person_can_help(seen)
     assert examined == {"t7"}
 
 

@@ -4,9 +4,9 @@ import pytest
 
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import Identity, SandboxMode
-from cluster.agents.merging.merger import Merger
+from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.receipts.audit import Demands, audit
 from cluster.agents.receipts.comparing import compare
 from cluster.agents.receipts.history import read_history

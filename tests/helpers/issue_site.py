@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock
 from chaos.simulation.virtual_time import VirtualLoop
 from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import drive
-from cluster.agents.forges.issue_sync import IssueSync
+from cluster.agents.issues.driver import IssueSync
 from cluster.agents.policy.text import scanner
 from cluster.runtime.clock import SystemClock
 from swoosh import outcome

@@ -12,9 +12,9 @@ from chaos.workload import steer
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging.merger import Merger
+from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Client, Outcome
 from swoosh.client.transport import SystemEntropy

@@ -14,13 +14,13 @@ from itertools import count
 from chaos.simulation.agents.expectations import Expectations, Line, Tip
 from chaos.simulation.agents.truth import Guarantee
 from chaos.workload.merges import take
+from cluster.agents.following.driver import NOT_FOLLOWED
 from cluster.agents.home import home_of
-from cluster.agents.merging.follower import NOT_FOLLOWED
-from cluster.agents.merging.merger import Merger
+from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.merge_problems import Problem
-from cluster.agents.policy.target import TARGET
-from cluster.agents.taking.taker import Request
+from cluster.agents.policy.merging.problems import Problem
+from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.take.taker import Request
 from swoosh.state import RebuildChoice
 from tests.helpers.merging import sure
 from tests.helpers.rewriting import Rewriting

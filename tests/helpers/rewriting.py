@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from cluster.agents.following.rebuild_request import request_rebuild
 from cluster.agents.home import home_of
-from cluster.agents.merging.answering import request_rebuild
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.merging.untaken import untaken_work
-from cluster.agents.policy.merge_problems import HEADINGS, full_text
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.problems import HEADINGS, full_text
+from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.take.untaken import untaken_work
 from swoosh.state import RebuildChoice
 from tests.helpers.merging import Story
 

@@ -15,15 +15,15 @@ from chaos.simulation.agents.repository import Clone
 from chaos.simulation.virtual_time import NodeClock, VirtualLoop
 from chaos.workload import steer
 from chaos.workload.solo import Solo
+from cluster.agents.checks.result import CheckResult, CheckStatus
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.address import address_of
 from cluster.agents.forges.registry import forge_of
 from cluster.agents.git.branches import rework_branch, task_branch
 from cluster.agents.interfaces import Shell
-from cluster.agents.merging.interfaces import CheckResult, CheckStatus
-from cluster.agents.merging.merger import Merger
-from cluster.agents.policy.forge.branch import trailer_in
-from cluster.agents.policy.merge_problems import Problem
+from cluster.agents.merger import Merger
+from cluster.agents.policy.commits.delivery_trailer import trailer_in
+from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.runner import prompts
 from cluster.config import packaged_chart
 from cluster.runtime.together import end_all

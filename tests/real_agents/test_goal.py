@@ -8,8 +8,8 @@ import pytest
 
 from chaos.live import free_port
 from cluster.agents.local import records
-from cluster.agents.policy.goals import NewGoal
-from cluster.agents.policy.proposals import FILE
+from cluster.agents.policy.plans.goals import NewGoal
+from cluster.agents.policy.plans.proposals import FILE
 from tests.helpers.model import Script
 from tests.helpers.page import Up
 from tests.real_agents.programs import writes

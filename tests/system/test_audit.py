@@ -13,7 +13,7 @@ from click.testing import CliRunner
 from chaos.live import free_port, swoosh
 from cluster.agents.home import home_of
 from cluster.agents.local.membership import Join, join
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
 from cluster.cli import main
 from swoosh.client import Board, Client, Key
 from swoosh.proposal import CLUSTER

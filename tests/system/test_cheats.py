@@ -11,7 +11,7 @@ from typing import NamedTuple
 import pytest
 
 from chaos.bench.agents_project import BATCHED, Project, task
-from cluster.agents.policy import findings
+from cluster.agents.policy.submissions import findings
 from swoosh.state import TaskState
 from tests.helpers.gits import PERSON
 

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from cluster.agents.forges.interface import ForgeError
-from cluster.agents.policy.forge.checks import counted_failures
-from cluster.agents.policy.forge.items import CheckState
+from cluster.agents.forges.policy.items import CheckState
+from cluster.agents.pull_requests.policy.checks import counted_failures
 from tests.helpers.gitea import GiteaRepository, Refused, shared_gitea
 
 pytestmark = pytest.mark.extended

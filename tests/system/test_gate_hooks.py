@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from cluster.agents.interfaces import Refusal, SetupFailed, Submission
-from cluster.agents.policy.submission import LARGE_BYTES
+from cluster.agents.policy.submissions.gate_rules import LARGE_BYTES
 from cluster.agents.workspace import gate_hooks
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import TaskRules

@@ -6,8 +6,8 @@ import pytest
 
 from chaos.workload.solo import Solo
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.policy.queue_status import outcome_text
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.status.queue_status import outcome_text
 from cluster.config import packaged_chart
 from tests.helpers import worker_world
 from tests.helpers.merging import Story, sure
@@ -73,7 +73,7 @@ async def test_two_tasks_that_fail_together_are_told_about_each_other(story):
 
 
 async def test_with_a_backlog_the_tasks_merged_meanwhile_are_only_named(story, monkeypatch):
-    monkeypatch.setattr("cluster.agents.merging.reasons.BACKLOG", 0)
+    monkeypatch.setattr("cluster.agents.merge_queue.failure_reasons.BACKLOG", 0)
     await merged(story, "rename", "caller", "after", check="! { test -e rename && test -e caller; }")
     assert "together with a task that was merged meanwhile (rename)" in (await story.tasks())["caller"].reasons[0]
     assert "diagnosis" not in [each.purpose for each in (await story.queue()).checks]

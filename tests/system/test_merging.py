@@ -10,8 +10,8 @@ import pytest
 
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging.takeover import takeover
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.take.manual_merge import takeover
 from cluster.agents.workspace.sandbox import choose
 from swoosh.state import TaskRules
 from tests.helpers.merging import Story

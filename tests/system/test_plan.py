@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from cluster.agents.policy.goals import NewGoal
+from cluster.agents.policy.plans.goals import NewGoal
 from tests.helpers import scripted_claude
 from tests.helpers.page import Up
 from tests.helpers.pseudo_terminal import Terminal

@@ -13,7 +13,7 @@ from chaos.bench.evidence_replay import Replay
 from cluster.agents.evidence.reporting import BYTES_MAX
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.policy.findings import passing_before_and_after
+from cluster.agents.policy.submissions.findings import passing_before_and_after
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules

@@ -9,7 +9,7 @@ import signal
 
 import pytest
 
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
 from cluster.chaos.programs import SWOOSH
 from tests.helpers.terminal import typed
 from tests.system.test_task_revert import revert, story

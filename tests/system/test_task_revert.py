@@ -9,9 +9,9 @@ from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.home import Membership, home_of
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.merging.revert import Reverter, RevertState
-from cluster.agents.policy import status
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.status import task_wording
+from cluster.agents.revert.reverter import Reverter, RevertState
 from cluster.agents.workspace.factory import Workspaces
 from swoosh.client import Client, Key
 from tests.cli.conftest import key_file
@@ -64,7 +64,7 @@ async def test_a_revert_from_another_clone_is_checked_and_merged_once(story):
     assert (files(story), story.merges()) == ({"b"}, ["a", "b", "revert-a"])
     board = await story.board().read()
     assert board.tasks["revert-a"].checks[0].passed
-    assert any(line.startswith("Reverted by task revert-a") for line in status.details("a", board))
+    assert any(line.startswith("Reverted by task revert-a") for line in task_wording.details("a", board))
 
     sure(await story.board().reopen("a", "once more"))
     await story.work("a", {"a": "better"}, after=TARGET)

@@ -239,7 +239,7 @@ def test_an_unexpected_error_stops_all_in_order_and_is_in_the_report(user, tmp_p
     scripted_claude.install(user.bin, work=f"echo half > half.txt; touch {tmp_path}/begun; sleep 600")
     (tmp_path / "broken.py").write_text(
         "import asyncio, os\n"
-        "from cluster.agents.merging.merger import Merger\n"
+        "from cluster.agents.merger import Merger\n"
         "from cluster.cli import main\n"
         "async def run(self):\n"
         f"    while not os.path.exists('{tmp_path}/begun'): await asyncio.sleep(0.1)\n"

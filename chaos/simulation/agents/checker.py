@@ -6,9 +6,9 @@ from chaos.simulation.agents.defects import defects, is_flaky
 from chaos.simulation.agents.pull_workspaces import has_dependencies
 from chaos.simulation.agents.repository import FakeRepository
 from chaos.simulation.agents.truth import Life, OwnCheck, ProgramRun, World
+from cluster.agents.evidence.policy.diff import Combination
+from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.interfaces import RemoteAway, RepositoryError
-from cluster.agents.policy.evidence.diff import Combination
-from cluster.agents.policy.evidence.results import RunResult
 from cluster.runtime.clock import Clock
 from swoosh.state import RunOutcome, TaskRules
 

@@ -29,8 +29,8 @@ from chaos.simulation.agents.truth import (
     World,
     key_of,
 )
-from cluster.agents.policy import status
-from cluster.agents.policy.routing import Workers
+from cluster.agents.policy.scheduling.routing import Workers
+from cluster.agents.policy.status import task_wording
 from swoosh import budgets
 from swoosh.client.tasks import Seen
 from swoosh.regions.board.verdicts import APPROVE
@@ -303,7 +303,7 @@ class AgentChecks:
             is_behind = task.state == TaskState.OPEN and (task.waits_for(board.tasks) or task.wait)
             if name not in needy and not (needy and is_behind):
                 self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, although no person is needed")
-            if not status.cause(name, board, workers=Workers.of(self._world.pools, self._world.now_ms)):
+            if not task_wording.cause(name, board, workers=Workers.of(self._world.pools, self._world.now_ms)):
                 self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, and the board shows no reason")
 
     def needs_a_person(self, name: str, task: BoardTask) -> bool:

@@ -11,8 +11,8 @@ from typing import Any, NoReturn
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.truth import BASE, World
 from cluster.agents.forges.interface import ForgeError, ForgeUnusable, NotFound
-from cluster.agents.interfaces import RemoteAway
-from cluster.agents.policy.forge.items import (
+from cluster.agents.forges.policy.branch_rules import BranchRules
+from cluster.agents.forges.policy.items import (
     Comment,
     Conversation,
     Event,
@@ -23,7 +23,7 @@ from cluster.agents.policy.forge.items import (
     Review,
     Reviews,
 )
-from cluster.agents.policy.forge.rules import BranchRules
+from cluster.agents.interfaces import RemoteAway
 from swoosh.state import ForgeKind, PullState
 
 BOT, MAINTAINER = "bot", "maintainer"

@@ -6,11 +6,11 @@ from dataclasses import replace
 from typing import Any
 
 from chaos.simulation.mutants import wrap
-from cluster.agents.merging.pull_trials import PullTrials
-from cluster.agents.merging.pull_writing import PullWriter
-from cluster.agents.policy.forge import delivery
-from cluster.agents.policy.forge.branch import BranchCommit
-from cluster.agents.policy.forge.delivery import Arrival, PeoplesWork, Plan
+from cluster.agents.pull_requests.policy import delivery
+from cluster.agents.pull_requests.policy.branch import BranchCommit
+from cluster.agents.pull_requests.policy.delivery import Arrival, PeoplesWork, Plan
+from cluster.agents.pull_requests.trials import PullTrials
+from cluster.agents.pull_requests.writer import PullWriter
 
 
 def hide_rework_in_a_merge() -> None:

@@ -25,8 +25,8 @@ from chaos.simulation.plan import Plan, Step
 from chaos.simulation.run import Result
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.git.branches import task_branch
-from cluster.agents.merging.merger import Merger
-from cluster.agents.policy import scheduling
+from cluster.agents.merger import Merger
+from cluster.agents.policy.scheduling import scheduler
 from swoosh.state import Delivery, ForgeKind
 
 QUIET_SECONDS = 130.0
@@ -136,7 +136,7 @@ class ForgeSimulation(AgentSimulation):
         state = world.board.tasks, dict(world.branches), [each.pull for each in self._site.requests]
         if state != self._last_change[0] or any(each.is_running for each in world.runs):
             self._last_change = state, world.now
-        return world.now > self._last_change[1] + QUIET_SECONDS and scheduling.only_a_person_can_help(world.board)
+        return world.now > self._last_change[1] + QUIET_SECONDS and scheduler.only_a_person_can_help(world.board)
 
     def result(self, violation: Violation | None, took: float) -> Result:
         result = super().result(violation, took)

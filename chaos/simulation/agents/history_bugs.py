@@ -10,10 +10,11 @@ from dataclasses import replace
 from typing import Any
 
 from chaos.simulation.mutants import wrap
-from cluster.agents.merging import batches, comparing
-from cluster.agents.policy.following import decision
-from cluster.agents.policy.following.taken import Found
-from cluster.agents.policy.following.work import Histories
+from cluster.agents.following import comparison
+from cluster.agents.following.policy import decision
+from cluster.agents.following.policy.taken_work import Found
+from cluster.agents.following.policy.work import Histories
+from cluster.agents.merge_queue import batches
 
 Patch = Callable[[Any, str, Callable[[Any], Any]], None]
 
@@ -43,7 +44,7 @@ def overlook_copies(patch: Patch = wrap) -> None:
     async def search(*_: object) -> Found:
         return Found({}, set())
 
-    patch(comparing.Comparer, "_search", lambda _: search)
+    patch(comparison.Comparer, "_search", lambda _: search)
 
 
 def stay_after_a_squash(patch: Patch = wrap) -> None:

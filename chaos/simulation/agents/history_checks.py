@@ -13,8 +13,8 @@ from chaos.simulation.agents.expectations import Expectations, Line, Tip
 from chaos.simulation.agents.git import lines
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.truth import BASE, TARGET, Guarantee, World
-from cluster.agents.merging.follower import NOT_FOLLOWED
-from cluster.agents.policy.merge_problems import Problem
+from cluster.agents.following.driver import NOT_FOLLOWED
+from cluster.agents.policy.merging.problems import Problem
 from swoosh.state import Following, RebuildChoice, TaskState
 
 REBUILT, TAKEN, ANSWERED = "rebuilt target", "work that was taken as a copy", "answer about work in doubt"

@@ -9,7 +9,7 @@ from chaos.simulation.agents.forge import MAINTAINER, Request, Site, Style
 from chaos.simulation.agents.git import appended
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.truth import BASE, World
-from cluster.agents.policy.forge.items import CheckState, ForgeCheck, Review, ReviewKind
+from cluster.agents.forges.policy.items import CheckState, ForgeCheck, Review, ReviewKind
 from swoosh.state import PullState
 
 ACTS = (*("push", "review", "merge") * 3, "update", "fail_ci", "close", "reopen", "delete", "commit")

@@ -12,9 +12,10 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from chaos.simulation.agents.git import Tree, changed_paths, merged_files
 from chaos.simulation.agents.pull_commits import FakePullCommits
 from chaos.simulation.agents.repository import Clone
+from cluster.agents.checks.result import CheckResult
 from cluster.agents.interfaces import RemoteAway, RepositoryError
-from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged
-from cluster.agents.policy.target import Change, Commit, Committer, FileEdit
+from cluster.agents.merging.interfaces import Conflict, Merged
+from cluster.agents.policy.commits.model import Change, Commit, Committer, FileEdit
 from cluster.agents.receipts.change_format import Sign
 from swoosh.hashing import digest_hex
 from swoosh.state import TaskRules

@@ -12,10 +12,10 @@ from chaos.simulation.agents.merge_checks import MergeChecks
 from chaos.simulation.agents.merge_repository import FakeMergeRepository
 from chaos.simulation.agents.processes import Process, Terminal
 from chaos.simulation.agents.truth import PROJECT, CheckRun
+from cluster.agents.checks.result import CheckResult, CheckStatus
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.interfaces import RemoteAway
-from cluster.agents.merging.interfaces import CheckResult, CheckStatus
-from cluster.agents.merging.merger import Merger
+from cluster.agents.merger import Merger
 from swoosh.hashing import digest
 from swoosh.state import TaskRules
 

@@ -15,23 +15,30 @@ from chaos.simulation.agents import forge_bugs, history_bugs, pushes
 from chaos.simulation.agents.truth import Guarantee
 from chaos.simulation.mutants import Mutant, wrap
 from cluster.agents.evidence import examiner
+from cluster.agents.evidence.policy.conclusions import NOT_RUN
 from cluster.agents.local.plan_sync import PlanSync
-from cluster.agents.merging import queue_driver, target
-from cluster.agents.merging.batches import Batches
+from cluster.agents.merge_queue import driver
+from cluster.agents.merge_queue.batches import Batches
+from cluster.agents.merge_queue.driver import MergeQueueDriver
+from cluster.agents.merge_queue.failure_reasons import Reasons
+from cluster.agents.merge_queue.policy import decision as queue_policy
+from cluster.agents.merge_queue.policy.decision import Blame, Candidate, CheckBatch, CheckTarget, Decision, Land
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.progress import Progress
-from cluster.agents.merging.queue_driver import MergeQueueDriver
-from cluster.agents.merging.reasons import Reasons
-from cluster.agents.merging.target import TargetKeeper
-from cluster.agents.policy import agent_requests, outcomes, queue, replies, scheduling, submission, supervision, sync
-from cluster.agents.policy.availability import Availability
-from cluster.agents.policy.evidence.conclusions import NOT_RUN
-from cluster.agents.policy.queue import Blame, Candidate, CheckBatch, CheckTarget, Decision, Land, Results
-from cluster.agents.policy.routing import Workers
-from cluster.agents.policy.target import Commit, Drift, Remedy, Target
+from cluster.agents.policy.attempts import agent_requests, outcomes, replies, supervision
+from cluster.agents.policy.attempts.availability import Availability
+from cluster.agents.policy.commits.model import Commit
+from cluster.agents.policy.merging.check_results import Results
+from cluster.agents.policy.merging.target import Drift, Remedy, Target
+from cluster.agents.policy.plans import sync
+from cluster.agents.policy.scheduling import scheduler
+from cluster.agents.policy.scheduling.routing import Workers
+from cluster.agents.policy.submissions import gate_rules
 from cluster.agents.runner import planning, planning_prompt, prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost
 from cluster.agents.runner.worker import Worker
+from cluster.agents.target import keeper
+from cluster.agents.target.keeper import TargetKeeper
 from swoosh import budgets, catalog
 from swoosh.client.tasks import Seen
 from swoosh.regions.board import attempts, goals, retries, returns, submissions, usage
@@ -103,11 +110,11 @@ def _never_wake_blocked_tasks() -> None:
     def make(original: Any) -> Any:
         def claimable(board: Seen, workers: Workers | None) -> list[str]:
             names = original(board, workers)
-            return [name for name in names if scheduling._wakes_at(board.tasks[name]) <= scheduling.merges(board)]
+            return [name for name in names if scheduler._wakes_at(board.tasks[name]) <= scheduler.merges(board)]
 
         return claimable
 
-    wrap(scheduling, "claimable", make)
+    wrap(scheduler, "claimable", make)
 
 
 # --- the merge queue --------------------------------------------------------------------------------------------------
@@ -132,7 +139,7 @@ def _decides(change: Callable[[Decision, Sequence[Candidate], Results], Decision
 
         return decide
 
-    return partial(wrap, queue, "decide", make)
+    return partial(wrap, queue_policy, "decide", make)
 
 
 @_decides
@@ -208,7 +215,7 @@ def _restore_by_force() -> None:
     def remedy(drift: Drift, lost: Sequence[str]) -> Remedy:
         return Remedy.FAST_FORWARD if lost and drift is not Drift.AHEAD else Remedy.RECORD
 
-    wrap(target, "remedy", lambda _: remedy)
+    wrap(keeper, "remedy", lambda _: remedy)
 
 
 # --- budgets and steering ---------------------------------------------------------------------------------------------
@@ -346,8 +353,8 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.USERS_THINGS,
-        ("let-links-out", 920, "the gate passes a link out of the repository", _always(submission, "_leaves", False)),
-        ("replace-ignored-files", 282, "the gate lets a link replace data/", _always(submission, "_replacing", ())),
+        ("let-links-out", 920, "the gate passes a link out of the repository", _always(gate_rules, "_leaves", False)),
+        ("replace-ignored-files", 282, "the gate lets a link replace data/", _always(gate_rules, "_replacing", ())),
     ),
     **_of(
         Guarantee.INDEPENDENT_APPROVAL,
@@ -375,13 +382,13 @@ MUTANTS = {
             "overlook-a-merge",
             6625,
             "a merger does not find the merges on the target",
-            _always(queue_driver, "landed", None),
+            _always(driver, "landed", None),
         ),
     ),
     **_of(
         Guarantee.TARGET_KEPT,
         ("move-by-force", 6313, "the target moves without compare-and-swap", _move_by_force),
-        ("never-restore", 2296, "the log follows a rewind", _always(target, "remedy", Remedy.RECORD)),
+        ("never-restore", 2296, "the log follows a rewind", _always(keeper, "remedy", Remedy.RECORD)),
         ("restore-by-force", 6847, "a restore drops foreign commits", _restore_by_force),
         ("merge-discarded-work", 1012, "a submission brings it back", _answers(Batches, "_discarded_tip_in", None)),
     ),
@@ -395,7 +402,7 @@ MUTANTS = {
         ("charge-for-a-limit", 18, "a usage limit is a failure", _charge_for_a_limit),
         ("charge-for-each-lost-lease", 0, "every lost lease is a failure", _charge_for_each_lost_lease),
         ("charge-for-a-stop", 8, "a pause or a spent budget is a failure", _charge_for_a_stop),
-        ("charge-for-waiting", 0, "giving up is always a failure", _always(scheduling, "others_can_help", False)),
+        ("charge-for-waiting", 0, "giving up is always a failure", _always(scheduler, "others_can_help", False)),
     ),
     **_of(
         Guarantee.PROGRESS,

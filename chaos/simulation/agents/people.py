@@ -14,7 +14,7 @@ from chaos.simulation.agents.nodes import Nodes
 from chaos.simulation.agents.programs import ANSWER
 from chaos.simulation.agents.repository import task_branch
 from chaos.simulation.agents.truth import BASE, HOPELESS, PROJECT, TARGET, Life, Reset, Work, World, key_of
-from cluster.agents.policy.task_status import Asked, awaited_input
+from cluster.agents.policy.status.task_status import Asked, awaited_input
 from swoosh.client import Accepted, Board, Outcome, Refused
 from swoosh.regions.board.verdicts import APPROVE, REJECT
 from swoosh.state import TaskState

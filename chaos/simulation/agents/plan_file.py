@@ -14,7 +14,7 @@ from chaos.simulation.agents.truth import PROJECT, Nature, Trait, World
 from cluster.agents.local.plan_checkout import Copy
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.plans.reading import parse_plan
-from cluster.agents.policy.plan import Plan
+from cluster.agents.policy.plans.model import Plan
 from swoosh.client import Board, ClientError
 
 NAME = "PLAN.md"

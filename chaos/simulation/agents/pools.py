@@ -16,8 +16,8 @@ from chaos.simulation.agents.pull_workspaces import FakeForgeRepository
 from chaos.simulation.agents.pushes import ScanningRepository
 from chaos.simulation.agents.truth import PROJECT, Telling
 from cluster.agents.evidence.examiner import Examiner
+from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.interfaces import Identity, Job
-from cluster.agents.policy.evidence.conclusions import EvidenceMode
 from cluster.agents.runner.pool import Agent, Options, Pool
 from cluster.agents.runner.presence import announced
 from cluster.agents.runner.reviewer import Reviewer

@@ -8,8 +8,7 @@ from contextlib import AbstractAsyncContextManager
 from chaos.simulation.agents.repository import Clone
 from cluster.agents.git.user_commits import SigningFailed
 from cluster.agents.interfaces import RemoteAway, RepositoryError
-from cluster.agents.policy.forge.delivery import SigningSettings
-from cluster.agents.policy.target import Change
+from cluster.agents.policy.commits.model import Change, SigningSettings
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import Identity
 from swoosh.state import TaskRules

@@ -11,8 +11,8 @@ from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.repository import FakeRepository, FakeWorkspace
 from cluster.agents.git.branches import kept_branch, rework_branch, task_branch
 from cluster.agents.interfaces import DependenciesUnfit, ForgeHistory, Identity, Refusal, Resumed, Saved, Submission
-from cluster.agents.policy.forge.branch import trailer_in
-from cluster.agents.policy.pull_dependencies import START_TRAILER, Delivered, start_message
+from cluster.agents.policy.commits.delivery_trailer import trailer_in
+from cluster.agents.policy.tasks.unmerged_dependencies import START_TRAILER, Delivered, start_message
 from swoosh.state import TaskRules
 
 

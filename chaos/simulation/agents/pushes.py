@@ -16,7 +16,7 @@ from chaos.simulation.agents.truth import SECRET, Guarantee, World
 from chaos.simulation.mutants import wrap
 from cluster.agents.git.remote import AccessRefused, NotPushed, Withheld
 from cluster.agents.interfaces import Identity, RepositoryError, Resumed, Saved, Submission
-from cluster.agents.policy.pushes import Scan
+from cluster.agents.policy.submissions.pushes import Scan
 from cluster.agents.runner.attempt import Attempt
 from swoosh.client.tasks import Seen
 from swoosh.state import AttemptOutcome, BoardTask, TaskState

@@ -1,8 +1,8 @@
 """``Repository`` and ``Workspace`` in memory. tests/agents/test_contract.py holds them to what the real ones do.
 
-Each call takes some virtual time and then happens at once, so a process can be killed or cancelled between any two.
-The gate applies the real rules of ``policy/submission.py``. Hooks, setup commands and the sandbox are left out, and
-pull_workspaces.py adds pull requests.
+Each call takes some virtual time and then happens at once, so a process can be killed or cancelled between any two. The
+gate applies the real rules of ``policy/submissions/gate_rules.py``. Hooks, setup commands and the sandbox are left out,
+and pull_workspaces.py adds pull requests.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ from cluster.agents.interfaces import (
     SetupFailed,
     Submission,
 )
-from cluster.agents.policy import submission as gate_rules
-from cluster.agents.policy.pushes import Scan
-from cluster.agents.policy.submission import FileChange, Kind, Project
-from cluster.agents.policy.target import start_branches
+from cluster.agents.policy.merging.target import start_branches
+from cluster.agents.policy.submissions import gate_rules
+from cluster.agents.policy.submissions.gate_rules import FileChange, Kind, Project
+from cluster.agents.policy.submissions.pushes import Scan
 from cluster.agents.policy.text import SHORT
 from cluster.agents.workspace.records import Submitted
 from swoosh.state import TaskRules

@@ -16,9 +16,9 @@ from chaos.simulation.agents.history_checks import HistoryChecks
 from chaos.simulation.agents.merge_repository import PERSON, FakeMergeRepository
 from chaos.simulation.agents.nodes import Nodes
 from chaos.simulation.agents.truth import BASE, PROJECT, TARGET, World, key_of
+from cluster.agents.following.rebuild_request import request_rebuild
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.merging.answering import request_rebuild
-from cluster.agents.policy.merge_problems import Problem
+from cluster.agents.policy.merging.problems import Problem
 from swoosh.client import Board, Unavailable
 from swoosh.state import RebuildChoice
 

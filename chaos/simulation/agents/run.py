@@ -57,12 +57,13 @@ from chaos.simulation.node import NodeProcess
 from chaos.simulation.plan import Http, Plan, Step
 from chaos.simulation.process import owned_task
 from chaos.simulation.run import ELECTION_SECONDS, Result, Simulation
+from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import AGENT_ROLES
-from cluster.agents.policy import scheduling, status
-from cluster.agents.policy.evidence.conclusions import EvidenceMode
-from cluster.agents.policy.news import news
-from cluster.agents.policy.routing import Workers, worker_pool
-from cluster.agents.policy.unpushed import is_due
+from cluster.agents.policy.reports.news import news
+from cluster.agents.policy.scheduling import scheduler
+from cluster.agents.policy.scheduling.routing import Workers, worker_pool
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.submissions.unpushed import is_due
 from cluster.agents.receipts.registry import registration
 from cluster.agents.runner.pusher import Pusher
 from swoosh import budgets
@@ -466,7 +467,7 @@ class AgentSimulation(Simulation):
             for name, task in board.tasks.items()
         }
         workers = Workers.of(self._world.pools, self._world.now_ms, *map(worker_pool, self._worker_labels()))
-        return scheduling.only_a_person_can_help(Seen(board.rules, tasks), workers)
+        return scheduler.only_a_person_can_help(Seen(board.rules, tasks), workers)
 
     def _needy(self) -> list[str]:
         return [name for name, task in self._world.board.tasks.items() if self._guarantees.needs_a_person(name, task)]
@@ -474,7 +475,7 @@ class AgentSimulation(Simulation):
     def _standing(self) -> str:
         board = self._world.board
         left = (name for name, task in board.tasks.items() if not task.is_finished)
-        return "; ".join(f"{name} is {board.tasks[name].state} ({status.cause(name, board)})" for name in left)
+        return "; ".join(f"{name} is {board.tasks[name].state} ({task_wording.cause(name, board)})" for name in left)
 
     # --- time ---------------------------------------------------------------------------------------------------------
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from cluster.agents.actions.base import Action, ActionError, BadInput, Result, Sender, not_empty, require
-from cluster.agents.policy import proposals
-from cluster.agents.policy.goals import NewGoal, awaited_proposal
+from cluster.agents.policy.plans import proposals
+from cluster.agents.policy.plans.goals import NewGoal, awaited_proposal
 from cluster.agents.policy.views.goal import Draft
 from swoosh.client import Board
 from swoosh.regions.board.verdicts import APPROVE

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from cluster.agents.actions.base import Action, ActionError, Result, Sender, not_empty, require
-from cluster.agents.policy.choices import choice_named
+from cluster.agents.policy.attempts.choices import choice_named
 from cluster.agents.policy.text import one_line
 from swoosh import limits
 from swoosh.client import Outcome

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.agents.actions.base import Action, BadInput, Result, Sender
-from cluster.agents.policy.usage import cost_warning, parse_budget
+from cluster.agents.policy.status.usage import cost_warning, parse_budget
 
 
 class PauseAgents(Action, frozen=True):

@@ -5,9 +5,9 @@ from __future__ import annotations
 from enum import StrEnum, auto
 
 from cluster.agents.actions.base import Action, ActionError, BadInput, Result, Sender, not_empty, require
-from cluster.agents.policy.dropping import all_waiting_for, directly_after, drop_warning
-from cluster.agents.policy.result import FOLLOW_UP, reasons_to_read
-from cluster.agents.policy.revert import retry_reason
+from cluster.agents.policy.status.result import FOLLOW_UP, reasons_to_read
+from cluster.agents.policy.tasks.dropping import all_waiting_for, directly_after, drop_warning
+from cluster.agents.policy.tasks.revert import retry_reason
 from cluster.agents.policy.text import listed, quoted, short_line
 from swoosh import limits
 from swoosh.hashing import digest_hex

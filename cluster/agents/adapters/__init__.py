@@ -1,1 +1,1 @@
-"""What SWOOSH knows about each kind of coding agent, one file for each."""
+"""Describes how to start each kind of coding agent and how to read its output. Each kind has one file."""

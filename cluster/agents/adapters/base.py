@@ -9,7 +9,7 @@ from typing import Protocol
 
 from cluster.agents.adapters.events import Event
 from cluster.agents.interfaces import Job, Shell
-from cluster.agents.policy.permissions import Cloud
+from cluster.agents.policy.attempts.permissions import Cloud
 from cluster.agents.policy.runs import Exit, Run
 from swoosh.state import Usage
 

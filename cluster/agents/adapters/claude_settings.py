@@ -14,7 +14,7 @@ from pathlib import Path
 
 from cluster.agents.adapters.base import Account
 from cluster.agents.adapters.settings import Settings, project_names
-from cluster.agents.policy.permissions import Cloud
+from cluster.agents.policy.attempts.permissions import Cloud
 
 _KEY = "ANTHROPIC_API_KEY"
 _KEY_CHARS = 20

@@ -24,7 +24,7 @@ from cluster.agents.adapters.settings import Settings, project_names
 from cluster.agents.adapters.structured import CodingAgent, LoginProbe, Sessions, state_folder, total
 from cluster.agents.adapters.tools import text_of, tool_call
 from cluster.agents.interfaces import Job, Shell
-from cluster.agents.policy.permissions import Cloud
+from cluster.agents.policy.attempts.permissions import Cloud
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
 _BYPASS_FLAGS = ("--dangerously-bypass-approvals-and-sandbox", "--yolo")

@@ -29,7 +29,7 @@ from cluster.agents.adapters.structured import (
 )
 from cluster.agents.adapters.tools import text_of, tool_call
 from cluster.agents.interfaces import Job, Shell
-from cluster.agents.policy.permissions import Cloud
+from cluster.agents.policy.attempts.permissions import Cloud
 from swoosh.state import AttemptCause, Usage
 
 _SETTINGS = "OPENCODE_CONFIG_CONTENT"

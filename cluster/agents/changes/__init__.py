@@ -1,11 +1,9 @@
-"""What the work on a task changes, for the page and for the terminal.
+"""Shows what the work on a task changes, on the page and in the terminal.
 
-    comparison   which two versions are compared
-    files        the changed files, and which of them are folded
-    edits, rows  the changed lines of a file; ``rendering`` makes the rows without holding up the event loop
-    patch        the same change as text, for the terminal
-    comments     where a comment belongs, and the code that it quotes
+comparison.py decides which two versions are compared, and files.py lists the changed files. edits.py and rows.py find
+the changed lines, and rendering.py makes the rows without holding up the event loop. patch.py gives the same change as
+text. comments.py finds the line to which a comment belongs.
 
-A submission must not be able to hide a change from its reviewer. So git compares in a repository without settings
-and attributes (``isolated``), invisible characters are spelled out (``visible``), and what is folded says why.
+A submission must not be able to hide a change from its reviewer. So git compares in a repository without settings and
+attributes (isolated.py), invisible characters are spelled out (visible.py), and a folded file says why it is folded.
 """

@@ -23,10 +23,10 @@ from cluster.agents.git.command import GitError
 from cluster.agents.git.dependencies import own_start
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.policy.pull_dependencies import shares_its_merge
-from cluster.agents.policy.target import start_branches
+from cluster.agents.policy.merging.target import start_branches
+from cluster.agents.policy.submissions.unpushed import waiting_text
+from cluster.agents.policy.tasks.unmerged_dependencies import shares_its_merge
 from cluster.agents.policy.text import SHORT, named_files
-from cluster.agents.policy.unpushed import waiting_text
 from cluster.agents.workspace.transfer import saved_ref
 from cluster.agents.workspace.unpushed import UnpushedWork
 from swoosh.hashing import is_commit, names_result

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from cluster.agents.policy.findings import sentence
 from cluster.agents.policy.refusals import is_chart_too_old
-from cluster.agents.policy.submission import notes
+from cluster.agents.policy.submissions.findings import sentence
+from cluster.agents.policy.submissions.gate_rules import notes
 from swoosh.client import Accepted, Board, Outcome, Refused
 from swoosh.outcome import Code
 from swoosh.regions.board.submissions import NOTES_MAX

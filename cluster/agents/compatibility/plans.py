@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from cluster.agents.policy.plan import PlanError
+from cluster.agents.policy.plans.model import PlanError
+from cluster.agents.policy.plans.sync import Change, Sync
 from cluster.agents.policy.refusals import is_chart_too_old
-from cluster.agents.policy.sync import Change, Sync
 from swoosh.client import Accepted, Board, Refused, Unknown
 from swoosh.outcome import Code
 

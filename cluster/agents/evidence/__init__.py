@@ -1,1 +1,4 @@
-"""Tests a submission before its review: the check on old and new files, and the acceptance command."""
+"""Tests a submission before its review: it runs the check on old and new files, and the acceptance command.
+
+examiner.py is the driver, and chooses the runs. checker.py makes each run, and policy/ turns the results into findings.
+"""

@@ -10,20 +10,20 @@ from pathlib import Path
 from tempfile import mkdtemp
 
 from cluster.agents import process
+from cluster.agents.checks.output import running_file
+from cluster.agents.checks.running import rewritten_files, sandbox_for_checks
+from cluster.agents.checks.turns import Turns
+from cluster.agents.evidence.policy.diff import Combination
+from cluster.agents.evidence.policy.results import RunResult, result_of
 from cluster.agents.evidence.reporting import Reporting, runners_for
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import MERGER, Git, signing_as, temporary_folder
 from cluster.agents.git.dependencies import start_of
 from cluster.agents.git.merge import Version, stage
 from cluster.agents.interfaces import SetupFailed, SetupInterrupted
-from cluster.agents.merging.check_output import running_file
-from cluster.agents.merging.checks import rewritten_files, sandbox_for_checks
 from cluster.agents.merging.interfaces import Conflict
 from cluster.agents.merging.trial_merges import TrialMerges
-from cluster.agents.merging.turns import Turns
 from cluster.agents.policy import text
-from cluster.agents.policy.evidence.diff import Combination
-from cluster.agents.policy.evidence.results import RunResult, result_of
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.snapshot import differences

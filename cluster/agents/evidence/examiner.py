@@ -9,13 +9,14 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass, replace
 
-from cluster.agents.interfaces import Checker, RepositoryError
+from cluster.agents.evidence.interfaces import Checker
+from cluster.agents.evidence.policy.conclusions import NOT_RUN, SLOW_SECONDS, EvidenceMode, Results
+from cluster.agents.evidence.policy.diff import Combination, Diff
+from cluster.agents.evidence.policy.reports import missing_from
+from cluster.agents.evidence.policy.results import RunResult
+from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy import text
 from cluster.agents.policy.ecosystems.settings import Inseparable
-from cluster.agents.policy.evidence.conclusions import NOT_RUN, SLOW_SECONDS, EvidenceMode, Results
-from cluster.agents.policy.evidence.diff import Combination, Diff
-from cluster.agents.policy.evidence.reports import missing_from
-from cluster.agents.policy.evidence.results import RunResult
 from swoosh.state import RunKind, RunOutcome, TaskRules
 
 _TREES_KEPT = 64

@@ -14,10 +14,10 @@ from collections.abc import Callable, Collection, Mapping
 from importlib.resources import files
 from pathlib import Path
 
+from cluster.agents.evidence.policy import reports
+from cluster.agents.evidence.policy.reports import NoReport, Report
 from cluster.agents.policy.ecosystems.files import ecosystems_in
 from cluster.agents.policy.ecosystems.model import Runner
-from cluster.agents.policy.evidence import reports
-from cluster.agents.policy.evidence.reports import NoReport, Report
 
 BYTES_MAX = 16 << 20
 """Of all reports of one run together. That is enough for about 100,000 tests of pytest."""

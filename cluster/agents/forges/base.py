@@ -10,7 +10,7 @@ from typing import ClassVar
 from cluster.agents.forges.documents import GHOST, Document
 from cluster.agents.forges.http import ForgeHttp, Rejected
 from cluster.agents.forges.interface import TITLE_CHARS_MAX, Forge, ForgeAddress, ForgeError, NotFound
-from cluster.agents.policy.forge.items import Comment, Conversation, Event, Pull, Review, ReviewComment, Reviews
+from cluster.agents.forges.policy.items import Comment, Conversation, Event, Pull, Review, ReviewComment, Reviews
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind, PullState
 

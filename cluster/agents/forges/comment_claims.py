@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from itertools import count
 
-from cluster.agents.policy.forge.issue_tasks import undated
+from cluster.agents.forges.policy.handled_events import undated
 from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Board
 from swoosh.state import BoardTask, SteeringAction

@@ -10,14 +10,14 @@ from urllib.parse import urlsplit
 from cluster.agents.credentials import HELD, GitLogin
 from cluster.agents.forges.address import parse_remote
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeAddress
+from cluster.agents.forges.policy.items import Repository
 from cluster.agents.forges.registry import FORGES, forge_of
 from cluster.agents.forges.ssh_aliases import find_forge_behind
 from cluster.agents.forges.tokens import NamedBy, NoToken, Token, Tokens
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.git.remote import Away, NotPushed, Update
-from cluster.agents.policy.forge.items import Repository
-from cluster.agents.policy.pushes import SECRETS_ONLY
+from cluster.agents.policy.submissions.pushes import SECRETS_ONLY
 from cluster.agents.policy.text import one_line
 from cluster.runtime.clock import Clock, within
 from swoosh.state import ForgeKind

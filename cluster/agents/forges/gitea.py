@@ -20,7 +20,8 @@ from cluster.agents.forges.forge_type import ForgeType, IssueEvent
 from cluster.agents.forges.github_style import GitHubStyleClient, author_of, comment_of, issue_event, quoted_lines
 from cluster.agents.forges.http import Dialect, Rejected
 from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
-from cluster.agents.policy.forge.items import (
+from cluster.agents.forges.policy.branch_rules import BranchRules, RulesForbidden, Unread
+from cluster.agents.forges.policy.items import (
     CheckState,
     Conversation,
     Event,
@@ -34,7 +35,6 @@ from cluster.agents.policy.forge.items import (
     ReviewKind,
     Reviews,
 )
-from cluster.agents.policy.forge.rules import BranchRules, RulesForbidden, Unread
 from cluster.security.webhook_seals import HexSignature, Seal
 from swoosh.state import ForgeKind, PullState
 

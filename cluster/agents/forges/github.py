@@ -25,7 +25,8 @@ from cluster.agents.forges.github_checks import check_runs
 from cluster.agents.forges.github_style import GitHubStyleClient, comment_of, issue_event, quoted_lines
 from cluster.agents.forges.http import Dialect, Rejected
 from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
-from cluster.agents.policy.forge.items import (
+from cluster.agents.forges.policy.branch_rules import BranchRules, RulesForbidden, Unread
+from cluster.agents.forges.policy.items import (
     Conversation,
     Event,
     EventKind,
@@ -39,7 +40,6 @@ from cluster.agents.policy.forge.items import (
     ReviewKind,
     Reviews,
 )
-from cluster.agents.policy.forge.rules import BranchRules, RulesForbidden, Unread
 from cluster.agents.policy.text import short_line
 from cluster.security.webhook_seals import HexSignature, Seal
 from swoosh.state import ForgeKind

@@ -11,7 +11,7 @@ from dataclasses import replace
 from cluster.agents.forges.documents import Document
 from cluster.agents.forges.http import ForgeHttp
 from cluster.agents.forges.interface import Forbidden, NotFound
-from cluster.agents.policy.forge.items import CheckState, ForgeCheck, MayFail
+from cluster.agents.forges.policy.items import CheckState, ForgeCheck, MayFail
 
 _CONCLUSIONS = {
     "": CheckState.PENDING,

@@ -11,8 +11,8 @@ from cluster.agents.forges.documents import GHOST, Document
 from cluster.agents.forges.forge_type import IssueEvent, label_names
 from cluster.agents.forges.http import Query
 from cluster.agents.forges.interface import NotFound
-from cluster.agents.policy.forge.items import CheckState, Comment, ForgeCheck, Issue, Pull, Repository
-from cluster.agents.policy.forge.logs import failed_steps
+from cluster.agents.forges.policy.items import CheckState, Comment, ForgeCheck, Issue, Pull, Repository
+from cluster.agents.forges.policy.job_logs import failed_steps
 from swoosh.state import PullState
 
 _STATUSES = {

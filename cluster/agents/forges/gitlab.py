@@ -25,7 +25,8 @@ from cluster.agents.forges.forge_type import ForgeType, IssueEvent, Run, label_n
 from cluster.agents.forges.gitlab_checks import GitLabChecks
 from cluster.agents.forges.http import Dialect, ForgeHttp, Query, Rejected
 from cluster.agents.forges.interface import Forbidden, ForgeAddress, NotFound
-from cluster.agents.policy.forge.items import (
+from cluster.agents.forges.policy.branch_rules import BranchRules, RulesForbidden, Unread
+from cluster.agents.forges.policy.items import (
     Comment,
     Conversation,
     Event,
@@ -40,8 +41,7 @@ from cluster.agents.policy.forge.items import (
     ReviewKind,
     Reviews,
 )
-from cluster.agents.policy.forge.logs import failed_script
-from cluster.agents.policy.forge.rules import BranchRules, RulesForbidden, Unread
+from cluster.agents.forges.policy.job_logs import failed_script
 from cluster.runtime.clock import Clock
 from cluster.security.webhook_seals import Seal, SharedToken, StandardSignature, is_signing_token
 from swoosh.state import ForgeKind, PullState

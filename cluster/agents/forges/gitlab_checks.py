@@ -10,7 +10,7 @@ from cluster.agents.forges.base import RIGHTS_SECONDS
 from cluster.agents.forges.documents import Document
 from cluster.agents.forges.http import ForgeHttp
 from cluster.agents.forges.interface import Forbidden, ForgeAddress, NotFound
-from cluster.agents.policy.forge.items import CheckState, ForgeCheck, MayFail
+from cluster.agents.forges.policy.items import CheckState, ForgeCheck, MayFail
 from cluster.runtime.clock import Clock
 
 _STATES = {

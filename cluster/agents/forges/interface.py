@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from typing import Protocol
 from urllib.parse import urlsplit
 
-from cluster.agents.policy.forge.items import Conversation, ForgeCheck, Issue, Pull, Repository, Reviews
-from cluster.agents.policy.forge.rules import BranchRules
+from cluster.agents.forges.policy.branch_rules import BranchRules
+from cluster.agents.forges.policy.items import Conversation, ForgeCheck, Issue, Pull, Repository, Reviews
 from swoosh.state import ForgeKind
 
 TITLE_CHARS_MAX = 255

@@ -1,1 +1,1 @@
-"""The one wrapper around the git program."""
+"""Runs the git program. All of the agent layer's calls to git go through this package."""

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError, git
 from cluster.agents.git.remote import ContentRefused, NotPushed, SharedRemote, Update, Withheld
-from cluster.agents.policy.pushes import SECRETS_ONLY, Scan
+from cluster.agents.policy.submissions.pushes import SECRETS_ONLY, Scan
 
 RECORDED = "refs/swoosh/target"
 """The target's recorded commit. Its reflog keeps the earlier ones for as long as git keeps reflogs."""

@@ -9,7 +9,7 @@ from cluster.agents.git.command import MERGER, Git, signing_as, temporary_folder
 from cluster.agents.git.merge import Changelogs, merge_changelogs, stage
 from cluster.agents.git.plain_merge import merged_tree
 from cluster.agents.interfaces import DependenciesUnfit
-from cluster.agents.policy.pull_dependencies import START_TRAILER, Delivered, start_message
+from cluster.agents.policy.tasks.unmerged_dependencies import START_TRAILER, Delivered, start_message
 from cluster.agents.policy.text import named_files
 from swoosh.state import TaskRules
 

@@ -11,8 +11,8 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from cluster.agents.git.command import Git, GitError, zero_ended
-from cluster.agents.policy.changelog import is_changelog, merge_changelog
-from cluster.agents.policy.changelog_entries import apply_entries
+from cluster.agents.policy.changelogs.entries import apply_entries
+from cluster.agents.policy.changelogs.merge import is_changelog, merge_changelog
 
 BASE, OURS, THEIRS = "1", "2", "3"
 """The stages of a file with a conflict."""

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.policy import pushes, submission
-from cluster.agents.policy.submission import Secret
+from cluster.agents.policy.submissions import gate_rules, pushes
+from cluster.agents.policy.submissions.gate_rules import Secret
 from cluster.agents.policy.text import SHORT
 from cluster.runtime.clock import SystemClock
 
@@ -104,7 +104,7 @@ async def _leaks(git: Git, objects: Sequence[_Object]) -> frozenset[Leak]:
             content = stored.partition(b"\n\n")[2] if each.path is None else stored
             for start in range(0, len(content), _PIECE_BYTES):
                 text = content[start : start + _PIECE_BYTES + _OVERLAP_BYTES].decode(errors="replace")
-                found.update(Leak(secret, each.path, each.id) for secret in submission.scan(text).secrets)
+                found.update(Leak(secret, each.path, each.id) for secret in gate_rules.scan(text).secrets)
                 await clock.sleep(0)  # heartbeats must go on
     return frozenset(found)
 

@@ -13,7 +13,7 @@ from cluster.agents.credentials import HELD
 from cluster.agents.git import outgoing
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.interfaces import RemoteAway
-from cluster.agents.policy.pushes import SECRETS_ONLY, Failure, Scan, failure_in, remotes_words
+from cluster.agents.policy.submissions.pushes import SECRETS_ONLY, Failure, Scan, failure_in, remotes_words
 
 _OUR_BRANCHES = "refs/heads/swoosh/*"
 _TIPS_KEPT = 200

@@ -1,1 +1,1 @@
-"""What `swoosh up` and `swoosh dev` run on this machine: the nodes, the project, and the agents."""
+"""Starts and supervises what `swoosh up` and `swoosh dev` run on this machine: nodes, project and agents."""

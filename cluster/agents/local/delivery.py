@@ -12,19 +12,19 @@ from contextlib import suppress
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from cluster.agents.checks.running import remember_seconds
 from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.discovery import LABEL, find_remote
 from cluster.agents.forges.interface import Forge
-from cluster.agents.forges.issue_sync import IssueSync
+from cluster.agents.forges.policy.polling import poll_seconds
+from cluster.agents.issues.driver import IssueSync
 from cluster.agents.local import project
 from cluster.agents.local.forge_use import ForgeUse, is_of_forge_option
 from cluster.agents.local.sharing import share_branches
-from cluster.agents.merging.checks import remember_seconds
+from cluster.agents.merger import Merger
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.merger import Merger
-from cluster.agents.policy.forge.polling import poll_seconds
-from cluster.agents.policy.merge_problems import as_notice
+from cluster.agents.policy.merging.problems import as_notice
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.text import listed

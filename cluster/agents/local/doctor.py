@@ -23,7 +23,7 @@ from cluster.agents.local.files import forge_file, listen_file
 from cluster.agents.local.forge_use import TROUBLES, ForgeOptions, ForgeUse, describe
 from cluster.agents.local.readiness import run_briefly, try_own_sandbox
 from cluster.agents.local.records import last_base
-from cluster.agents.policy import memory
+from cluster.agents.policy.attempts import memory
 from cluster.agents.policy.text import clean, one_line, short_line
 from cluster.agents.workspace import ports, resources, sandbox
 from cluster.network.ports import is_taken

@@ -17,6 +17,7 @@ from cluster.agents.forges import discovery
 from cluster.agents.forges.address import parse_remote
 from cluster.agents.forges.discovery import Connection, GitRemote
 from cluster.agents.forges.interface import Forge, ForgeUnusable, TokenRefused
+from cluster.agents.forges.policy.items import Repository
 from cluster.agents.forges.tokens import NamedBy, Tokens, guard_tokens
 from cluster.agents.git.remote import Away
 from cluster.agents.home import Home
@@ -24,7 +25,6 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.files import forge_file
 from cluster.agents.local.records import read_board
 from cluster.agents.local.sharing import share_branches
-from cluster.agents.policy.forge.items import Repository
 from cluster.runtime.clock import Clock
 from cluster.runtime.durable import new_file
 from swoosh.errors import UNREADABLE

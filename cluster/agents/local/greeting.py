@@ -12,11 +12,11 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.files import log_file
 from cluster.agents.local.teams import Agents
-from cluster.agents.merging.takeover import takeover
-from cluster.agents.merging.untaken import difference
-from cluster.agents.policy.report import NOT_BEFORE_REBUILD
+from cluster.agents.policy.reports.report import NOT_BEFORE_REBUILD
 from cluster.agents.policy.rules import reviewers_for
-from cluster.agents.policy.usage import budget_text
+from cluster.agents.policy.status.usage import budget_text
+from cluster.agents.take.manual_merge import takeover
+from cluster.agents.take.untaken import difference
 from swoosh.client.tasks import Seen
 from swoosh.state import MergeQueue, TaskRules
 

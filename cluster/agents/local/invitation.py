@@ -12,7 +12,7 @@ from typing import Annotated
 import msgspec
 
 from cluster.agents.policy.refusals import why_not
-from cluster.agents.policy.start import Rights
+from cluster.agents.policy.startup.start import Rights
 from cluster.agents.receipts.registry import with_certificate
 from cluster.agents.receipts.trust import OPERATOR
 from cluster.network.repositories import repository_of

@@ -23,7 +23,7 @@ from cluster.agents.local.project import address_of, create_project
 from cluster.agents.local.server import Server
 from cluster.agents.local.sharing import choose_address
 from cluster.agents.page.address import token_file as page_token_file
-from cluster.agents.policy.start import Rights
+from cluster.agents.policy.startup.start import Rights
 from cluster.agents.receipts.registry import read_identities
 from cluster.agents.receipts.trust import ADMIN, MERGING_ROLES
 from cluster.network.repositories import place

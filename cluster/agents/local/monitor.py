@@ -18,9 +18,9 @@ from cluster.agents.home import Home
 from cluster.agents.local import records
 from cluster.agents.local.files import log_file
 from cluster.agents.local.supervisor import LOG_BYTES_MAX
-from cluster.agents.policy.news import news
 from cluster.agents.policy.notices import Notice
-from cluster.agents.policy.report import RunRecord, RunState
+from cluster.agents.policy.reports.news import news
+from cluster.agents.policy.reports.report import RunRecord, RunState
 from cluster.agents.policy.views.source import LocalAgent
 from cluster.agents.runner.status import Activity, AgentStatus
 from cluster.runtime.clock import Clock, within

@@ -21,8 +21,8 @@ from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home
 from cluster.agents.local.files import plans_file
 from cluster.agents.plans.reading import plan_files, read_plan
-from cluster.agents.policy.plan import Plan, PlanError
-from cluster.agents.policy.sync_matching import short_hash
+from cluster.agents.policy.plans.model import Plan, PlanError
+from cluster.agents.policy.plans.sync_matching import short_hash
 from cluster.runtime.durable import new_file
 
 _OPERATIONS = {

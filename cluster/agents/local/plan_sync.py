@@ -1,4 +1,4 @@
-"""Keeps the board in sync with the plans that `swoosh up --tasks` names. ``policy/sync.py`` decides what changes.
+"""Keeps the board in sync with the plans that `swoosh up --tasks` names. ``policy/plans/sync.py`` decides what changes.
 
 It looks at the files' sizes and times every second, and reads them once they have stayed the same for that long. After
 the start, nothing that goes wrong here ends the run: the user is told once, and it is tried again.
@@ -17,12 +17,12 @@ import msgspec
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.plan_checkout import Copy, PlanFiles
 from cluster.agents.plans.applying import add_items, take
-from cluster.agents.policy import plan_summary
 from cluster.agents.policy.notices import Notice
-from cluster.agents.policy.plan import Plan, PlanError
-from cluster.agents.policy.plan_validation import validate
+from cluster.agents.policy.plans import summary
+from cluster.agents.policy.plans.model import Plan, PlanError
+from cluster.agents.policy.plans.sync import Checkout, Sync, follow, notice_line, only_add, plan_notice
+from cluster.agents.policy.plans.validation import validate
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
-from cluster.agents.policy.sync import Checkout, Sync, follow, notice_line, only_add, plan_notice
 from cluster.runtime.clock import Clock, within
 from cluster.runtime.together import until_one_ends
 from swoosh.client import Accepted, Board, ClientError, Refused
@@ -111,7 +111,7 @@ class PlanSync:
 
     def how_read(self, *, all_notes: bool = False) -> list[str]:
         """What the user is told about the reading."""
-        return [line for plan in self._reading.plans for line in plan_summary.how_read(plan, all_notes=all_notes)]
+        return [line for plan in self._reading.plans for line in summary.how_read(plan, all_notes=all_notes)]
 
     def preview(self, board: Mapping[str, BoardTask]) -> list[str]:
         """The tasks of the plans, and what ``start`` would do to this board.
@@ -121,8 +121,8 @@ class PlanSync:
         """
         reading = self._reading
         sync = only_add(reading.plans, board) if reading.wait else self._decide(board)
-        outcome = plan_summary.preview(sync, board) if reading.only_adds or not reading.wait else ()
-        return [*plan_summary.outline(sync.items), *outcome, *([reading.wait.text] if reading.wait else ())]
+        outcome = summary.preview(sync, board) if reading.only_adds or not reading.wait else ()
+        return [*summary.outline(sync.items), *outcome, *([reading.wait.text] if reading.wait else ())]
 
     async def start(self, board: Board, say: Callable[[str], None], *, can_wait: bool = True) -> None:
         """The first sync. A run that ends by itself cannot wait for new items: it would report that all is finished.
@@ -228,7 +228,7 @@ class PlanSync:
         else:
             known = {(note.file, note.text) for plan in self._reading.plans for note in plan.notes}
             notes = [note for plan in reading.plans for note in plan.notes if (note.file, note.text) not in known]
-            for note in notes[: plan_summary.NOTES_SHOWN]:
+            for note in notes[: summary.NOTES_SHOWN]:
                 say(str(note))
             self._reading = reading
             await self._sync(board, say, tells_changes=True)
@@ -267,7 +267,7 @@ class PlanSync:
         finally:
             await self._reopen_stopped(board)
         self._waiting, self._outdated = {name: tasks[name] for name in sync.waiting}, sync.outdated
-        if tells_changes and (changes := plan_summary.changes_text(sync)):
+        if tells_changes and (changes := summary.changes_text(sync)):
             say(f"The board follows {', '.join(self.names)}: {changes}.")
         self._tell(say, sync.notices, sync.remarks)
         self._store_versions(sync)

@@ -12,12 +12,12 @@ from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError, git, succeeds
 from cluster.agents.home import Home
 from cluster.agents.local.server import Server
-from cluster.agents.merging.takeover import people_made
-from cluster.agents.merging.untaken import untaken_work
+from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.rules import LOWERED, approved_enough
-from cluster.agents.policy.start import ChangeRules, Configure, LimitFollowUps, Rights, SetBudgets, rule_steps
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.startup.start import ChangeRules, Configure, LimitFollowUps, Rights, SetBudgets, rule_steps
+from cluster.agents.take.manual_merge import people_made
+from cluster.agents.take.untaken import untaken_work
 from cluster.network.repositories import repository_of
 from swoosh.client import Accepted, Board, Client, Outcome, Refused, Unavailable
 from swoosh.client.tasks import Seen

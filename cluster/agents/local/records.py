@@ -11,10 +11,10 @@ from cluster.agents.connecting import client_of, is_stopped, temporary_endpoints
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.files import log_file, record_file
-from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.notices import Notice, NoticeKind
-from cluster.agents.policy.report import Report, RunRecord, RunState, report_of
+from cluster.agents.policy.reports.report import Report, RunRecord, RunState, report_of
 from cluster.agents.policy.views.source import Source
+from cluster.agents.take.manual_merge import takeover
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, ClientError, Policy
 from swoosh.client.task_index import changed_tasks
@@ -124,7 +124,7 @@ def _with_true_state(home: Home, record: RunRecord) -> RunRecord:
 
 async def report_on(home: Home, record: RunRecord, now_ms: int, *, cluster_answers: bool) -> Report:
     """The report on this record, and on what waits in the repository's target branch."""
-    from cluster.agents.merging.result import outstanding
+    from cluster.agents.take.outstanding import outstanding
 
     commits, command, work = None, None, None
     with suppress(

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from cluster.agents.forges.discovery import GIT_SECONDS
+from cluster.agents.forges.policy.polling import poll_seconds
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError
 from cluster.agents.home import Home
 from cluster.agents.local.forge_use import ForgeUse
-from cluster.agents.policy.forge.polling import poll_seconds
 from cluster.agents.policy.text import one_line
 from cluster.runtime.clock import Clock, within
 

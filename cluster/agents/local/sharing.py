@@ -18,7 +18,7 @@ from cluster.agents.git.remote import Update
 from cluster.agents.home import Home
 from cluster.agents.local.files import listen_file
 from cluster.agents.local.records import load
-from cluster.agents.policy.pushes import ALL_PATHS, Scan
+from cluster.agents.policy.submissions.pushes import ALL_PATHS, Scan
 from cluster.runtime.durable import new_file
 
 Address = IPv4Address | IPv6Address

@@ -5,15 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.agents.adapters.registry import adapter_for
+from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.readiness import check_agents
-from cluster.agents.policy.evidence.conclusions import EvidenceMode
-from cluster.agents.policy.memory import MB
-from cluster.agents.policy.permissions import ALLOW_COMMANDS
-from cluster.agents.policy.routing import label_options
+from cluster.agents.policy.attempts.memory import MB
+from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, reviewers_for
-from cluster.agents.policy.usage import budget_setting
+from cluster.agents.policy.scheduling.routing import label_options
+from cluster.agents.policy.status.usage import budget_setting
 from cluster.agents.runner.launcher import SILENCE_SECONDS, ProcessLauncher
 from cluster.agents.runner.pool import Options
 from cluster.agents.runner.start import Team

@@ -1,6 +1,6 @@
 """Before `swoosh up` starts agents: finds a check if the board has none, and tries setup and check once.
 
-``cluster.agents.policy.trial`` decides what follows from a failure.
+``cluster.agents.policy.startup.trial_run`` decides what follows from a failure.
 """
 
 from __future__ import annotations
@@ -13,20 +13,20 @@ from itertools import chain, repeat
 
 from msgspec.structs import replace
 
+from cluster.agents.checks.result import CheckResult
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import Git, succeeds
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.local import passed_trial
-from cluster.agents.merging.interfaces import CheckResult, Conflict
+from cluster.agents.local.trial_run import Progress, Trial, trial_run
+from cluster.agents.merging.interfaces import Conflict
 from cluster.agents.merging.trial_merges import TrialMerges
-from cluster.agents.merging.trial_run import Progress, Trial, trial_run
 from cluster.agents.policy.ecosystems.detection import UsualCheck, is_read, usual_checks
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.rules import RuleOptions
-from cluster.agents.policy.start import Start
-from cluster.agents.policy.text import clean, listed, short_line
-from cluster.agents.policy.trial import (
+from cluster.agents.policy.startup.start import Start
+from cluster.agents.policy.startup.trial_run import (
     Consequence,
     announcement,
     consequence,
@@ -35,6 +35,7 @@ from cluster.agents.policy.trial import (
     target_broken,
     unchecked,
 )
+from cluster.agents.policy.text import clean, listed, short_line
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.together import end_all

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home
-from cluster.agents.policy.mentions import mentioned_paths
 from cluster.agents.policy.notices import Notice, NoticeKind
+from cluster.agents.policy.startup.mentioned_files import mentioned_paths
 from cluster.agents.policy.text import named_files
 from cluster.agents.workspace.includes import INCLUDE_FILE, ignored_among, included_among
 from cluster.runtime.clock import Clock

@@ -44,14 +44,14 @@ from cluster.agents.notifications.sending import check_urls
 from cluster.agents.page.address import page_url, token_of
 from cluster.agents.page.context import Page
 from cluster.agents.page.server import serving
-from cluster.agents.policy.goals import NewGoal, standing
+from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.notices import Notice, NoticeKind
-from cluster.agents.policy.notifications import with_end, with_failure
-from cluster.agents.policy.report import Report, RunRecord, RunState
+from cluster.agents.policy.plans.goals import NewGoal, standing
+from cluster.agents.policy.reports.notifications import with_end, with_failure
+from cluster.agents.policy.reports.report import Report, RunRecord, RunState
 from cluster.agents.policy.rules import CHECK_SECONDS, NOTIFY_VARIABLE, RuleOptions, rules_with
-from cluster.agents.policy.start import BoardOptions, Start, decide
-from cluster.agents.policy.target import TARGET
-from cluster.agents.policy.usage import cost_warning
+from cluster.agents.policy.startup.start import BoardOptions, Start, decide
+from cluster.agents.policy.status.usage import cost_warning
 from cluster.agents.runner.pool import OnlyGoal, Options
 from cluster.agents.runner.pusher import Pusher
 from cluster.agents.runner.start import run_agents

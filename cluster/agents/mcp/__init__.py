@@ -1,1 +1,1 @@
-"""Tools with which a coding agent in an interactive session takes part, over the Model Context Protocol."""
+"""Offers the tasks of a project as MCP tools to a coding agent in an interactive session."""

@@ -18,14 +18,14 @@ from typing import Self
 
 from cluster.agents import names
 from cluster.agents.adapters.registry import edits_outside_its_folder
+from cluster.agents.checks.running import seconds_for_checks
 from cluster.agents.connecting import client_of
 from cluster.agents.evidence.checker import GitChecker
 from cluster.agents.evidence.examiner import Examiner
+from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import DependenciesUnfit, Identity, MergeMissing, RepositoryError, SandboxMode, Workspace
-from cluster.agents.merging.checks import seconds_for_checks
-from cluster.agents.policy import outcomes, supervision
-from cluster.agents.policy.evidence.conclusions import EvidenceMode
+from cluster.agents.policy.attempts import outcomes, supervision
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
 from cluster.agents.runner.connection import Connection

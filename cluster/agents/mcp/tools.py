@@ -14,16 +14,20 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Concatenate, ParamSpec
 
+from cluster.agents.checks.output_location import where_output_is
 from cluster.agents.evidence.examiner import Failed
 from cluster.agents.home import Home
 from cluster.agents.interfaces import NO_CHANGE, Refusal, RepositoryError, Saved, Submission
 from cluster.agents.mcp.session import Session
-from cluster.agents.merging.check_lookup import where_output_is
-from cluster.agents.policy import findings, outcomes, scheduling, status, supervision, text
-from cluster.agents.policy.queue_status import check_lines, running_check
-from cluster.agents.policy.replies import UNCHANGED, GivingUp
-from cluster.agents.policy.revert import revert_note
-from cluster.agents.policy.routing import Workers, labels_text, missing_labels, worker_pool
+from cluster.agents.policy import text
+from cluster.agents.policy.attempts import outcomes, supervision
+from cluster.agents.policy.attempts.replies import UNCHANGED, GivingUp
+from cluster.agents.policy.scheduling import scheduler
+from cluster.agents.policy.scheduling.routing import Workers, labels_text, missing_labels, worker_pool
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.queue_status import check_lines, running_check
+from cluster.agents.policy.submissions import findings
+from cluster.agents.policy.tasks.revert import revert_note
 from cluster.agents.policy.text import SHORT
 from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
@@ -82,7 +86,7 @@ class Tools:
         board, queue = await session.connection.board.read_with_queue()
         found = _found(task, board)
         if found.removed:
-            return f"{status.capitalized(removal_text(task, found))}."
+            return f"{task_wording.capitalized(removal_text(task, found))}."
         since = (await session.repository.change(found.commit, found.branch, board.rules)).since if found.commit else ""
         running = running_check(queue, session.connection.clock.wall_us() // 1000)
         return "\n".join(_about(task, board, since, running, session.home))
@@ -190,7 +194,7 @@ class Tools:
 def _claimable(session: Session, snapshot: Snapshot, labels: Sequence[str]) -> list[str]:
     """The tasks that this agent should claim, the best first."""
     own = worker_pool(labels, session.agent.kind)
-    offers = scheduling.Offers(snapshot.board, Workers.of(snapshot.pools, session.connection.now_ms, own))
+    offers = scheduler.Offers(snapshot.board, Workers.of(snapshot.pools, session.connection.now_ms, own))
     return [name for name in offers.for_pool(own) if not snapshot.board.tasks[name].goal]
 
 
@@ -226,7 +230,7 @@ async def _claim_one(session: Session, names: Sequence[str]) -> Attempt:
 def _check_not_stuck(name: str, board: Seen) -> None:
     """Say why a task waits for a person, such as for its budget. The refusal of a claim would not."""
     if name in board.tasks and board.tasks[name].state == TaskState.STUCK:
-        raise NotDone(f"{name} waits for a person, so choose another task: {status.cause(name, board)}")
+        raise NotDone(f"{name} waits for a person, so choose another task: {task_wording.cause(name, board)}")
 
 
 async def _mine(session: Session, task: str) -> Attempt:
@@ -337,7 +341,7 @@ def _overview(session: Session, snapshot: Snapshot, labels: Sequence[str]) -> It
     if hold := supervision.hold(snapshot, session.connection.now_ms):
         yield f"{_NOTHING_BEGINS}{hold.reason}"
     else:
-        yield from _list("To review", scheduling.reviewable(board, session.connection.principal), board)
+        yield from _list("To review", scheduler.reviewable(board, session.connection.principal), board)
         yield from _list("Open, to claim", claimable, board)
     states = (TaskState.CLAIMED, TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED, TaskState.STUCK)
     counts = {str(state): board.count_in(state) for state in states}
@@ -360,7 +364,7 @@ def _about(name: str, board: Seen, since: str, running: RunningCheck | None, hom
     yield f"{name} is {task.state}{by}."
     if waits := task.waits_for(board.tasks):
         yield f"It waits for {', '.join(f'{each} ({board.tasks[each].state})' for each in waits)}."
-    elif why := status.cause(name, board, running):
+    elif why := task_wording.cause(name, board, running):
         yield f"Why it waits: {why}"
     elif task.state == TaskState.MERGED and (reverted := revert_note(name, board.tasks)):
         yield reverted

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from cluster.agents.git.command import AGENTS_AT, MERGER, Git, GitError
-from cluster.agents.policy.target import Change, Commit, Committer, FileEdit
+from cluster.agents.policy.commits.model import Change, Commit, Committer, FileEdit
 
 _FORMAT = ("--no-commit-header", "--encoding=UTF-8", "--format=%H %T %P%n%ce%n%B%x00")
 _PATHS_MAX = 200

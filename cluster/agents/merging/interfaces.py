@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass
-from enum import Enum, auto
 from typing import NamedTuple, Protocol
 
-from cluster.agents.policy.forge.delivery import SigningSettings
-from cluster.agents.policy.target import Change, Commit, FileEdit
+from cluster.agents.checks.result import CheckResult, OnStart
+from cluster.agents.policy.commits.model import Change, Commit, FileEdit, SigningSettings
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import Identity
 from swoosh.state import TaskRules
 
 REMOTE_LOOK_SECONDS = 60.0
 """How often a merger reads the branches of a remote while nothing else is due."""
-OnStart = Callable[[], Awaitable[None]] | None
 
 
 class Merged(NamedTuple):
@@ -34,35 +31,6 @@ class Conflict(NamedTuple):
     """Two commits cannot be merged without a decision about these files; none if they have no common history."""
 
     files: tuple[str, ...]
-
-
-class CheckStatus(Enum):
-    """How a check has ended."""
-
-    PASSED = auto()
-    FAILED = auto()
-    PROGRAM_MISSING = auto()
-    SETUP_FAILED = auto()
-
-
-@dataclass(frozen=True, slots=True)
-class CheckResult:
-    """The result of setup and check on one commit.
-
-    ``text`` says how a failed command ended, with its last lines. ``output`` is the hash of all that was printed,
-    ``sha256-…``, under which that is kept; it is empty if nothing ran. ``rewritten`` are the tracked files that
-    commands which passed have changed.
-    """
-
-    status: CheckStatus = CheckStatus.PASSED
-    text: str = ""
-    output: str = ""
-    rewritten: tuple[str, ...] = ()
-
-    @property
-    def passed(self) -> bool:
-        """Whether setup and check succeeded. One that the project does not have counts as a success."""
-        return self.status is CheckStatus.PASSED
 
 
 class PullCommits(Protocol):

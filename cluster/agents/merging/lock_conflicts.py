@@ -14,8 +14,8 @@ from cluster.agents.git.command import Git, zero_ended
 from cluster.agents.git.merge import BASE, OURS, PLAIN_MERGE, THEIRS, Unmerged, Version, stage
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.policy.ecosystems.files import LOCK_FILES
+from cluster.agents.policy.ecosystems.lock_upgrades import loses_upgrade
 from cluster.agents.policy.ecosystems.locks import LockFile
-from cluster.agents.policy.lock_upgrades import loses_upgrade
 from cluster.agents.policy.paths import matches
 from cluster.agents.policy.text import scanner
 from cluster.agents.workspace.lock_files import dependency_changes, update_lock_file

@@ -12,10 +12,10 @@ from msgspec.structs import replace
 
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.merging.notes import Notes
-from cluster.agents.policy.merge_problems import full_text
-from cluster.agents.policy.queue import Results
+from cluster.agents.policy.merging.check_results import Results
+from cluster.agents.policy.merging.problems import full_text
+from cluster.agents.policy.merging.target import Target
 from cluster.agents.policy.refusals import is_chart_too_old
-from cluster.agents.policy.target import Target
 from cluster.agents.policy.text import head, short_line, tail
 from cluster.agents.steps import refused_by, with_text
 from swoosh import limits

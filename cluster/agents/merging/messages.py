@@ -6,11 +6,10 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from cluster.agents.merging.warnings import Warnings
-from cluster.agents.policy.approvals import reviews_of
-from cluster.agents.policy.forge.description import ISSUE, Evidence, SignedMerge, own_issue
-from cluster.agents.policy.forge.text import inert
-from cluster.agents.policy.merge_problems import Problem
-from cluster.agents.policy.target import Target
+from cluster.agents.policy.inert_text import inert
+from cluster.agents.policy.merging.problems import Problem
+from cluster.agents.policy.submissions.approvals import reviews_of
+from cluster.agents.policy.tasks.source_issue import ISSUE, own_issue
 from cluster.agents.policy.text import listed, one_line
 from cluster.agents.receipts.evidence import with_evidence
 from cluster.agents.receipts.format import BatchCheck, Identity, with_receipt
@@ -22,7 +21,6 @@ from cluster.agents.receipts.writing import (
     evidence_of,
     receipt_for,
     uncertified,
-    without_secrets,
 )
 from swoosh.client import Board
 from swoosh.state import BoardTask, Check, MergeWarning, TaskRules
@@ -54,20 +52,9 @@ class Messages:
         self.sign = board.client.sign_statement
         self._uncertified: set[str] = set()
 
-    async def evidence(self, landing: Landing, check: Check, target: Target, parent: str) -> Evidence:
-        """What a pull request shows of the review and the check of its submission, which was applied to ``parent``.
-
-        Raises:
-            Unavailable: no node answered in time.
-        """
-        receipt = await self.message([landing], 0, parent, check, target.rules)
-        names = {who: self._registry.name(who) for who in landing.task.verdicts}
-        return Evidence(names, target.tip, without_secrets(target.rules.check) or None, receipt)
-
-    async def signed_merge(self, landing: Landing, check: Check, target: Target, head: str) -> SignedMerge:
-        """The message for the merge of a pull request's commit ``head`` into the base branch. Raises Unavailable."""
-        landing = landing._replace(carried=None if head == landing.task.commit else head)
-        return SignedMerge(target.tip, head, await self.message([landing], 0, target.tip, check, target.rules))
+    def name_of(self, principal: str) -> str:
+        """Return the name that the registry had for a principal when the latest message was written."""
+        return self._registry.name(principal)
 
     async def signer(self) -> tuple[Identity, ...]:
         """This merger's key, and those that vouch for it. Raises Unavailable."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.agents.merging.warnings import Warnings
-from cluster.agents.policy.merge_problems import Problem, full_text
+from cluster.agents.policy.merging.problems import Problem, full_text
 from swoosh.state import MergeWarning
 
 BLOCKING = (Problem.TARGET_CHECKED_OUT, Problem.TARGET_DIVERGED, Problem.REPOSITORY_ERROR)

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.agents.merging.interfaces import CheckResult, CheckStatus, Merged, MergeRepository
+from cluster.agents.checks.result import CheckResult, CheckStatus
+from cluster.agents.merging.interfaces import Merged, MergeRepository
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.notes import Notes
-from cluster.agents.policy.merge_problems import Problem, files_rewritten
+from cluster.agents.policy.merging.problems import Problem, files_rewritten
 from cluster.agents.policy.text import listed
 from cluster.runtime.clock import Clock
 from swoosh.client.tasks import FinishedCheck

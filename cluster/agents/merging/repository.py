@@ -11,18 +11,19 @@ import platform
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 
+from cluster.agents.checks.result import CheckResult, OnStart
+from cluster.agents.checks.running import check, remember_sandbox
 from cluster.agents.git.branches import RECORDED, Branches
 from cluster.agents.git.change_id import change_id
 from cluster.agents.git.command import MERGER, GitError, signing_as
 from cluster.agents.git.old_history import refs_with, remote_branches_with
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging.checks import check, remember_sandbox
 from cluster.agents.merging.history import read_commits, read_edits, read_history
-from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged, OnStart
-from cluster.agents.merging.pull_commits import GitPullCommits
+from cluster.agents.merging.interfaces import Conflict, Merged
+from cluster.agents.merging.pull_request_commits import GitPullCommits
 from cluster.agents.merging.trial_merges import TrialMerges
-from cluster.agents.policy.target import Change, Commit, FileEdit
+from cluster.agents.policy.commits.model import Change, Commit, FileEdit
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.store import ReceiptStore
 from cluster.agents.workspace.factory import Workspaces

@@ -27,7 +27,7 @@ from cluster.agents.git.merge import (
 )
 from cluster.agents.merging.interfaces import Conflict, Merged
 from cluster.agents.merging.lock_conflicts import LOCK_MODE, are_lock_files, choose_sides, regenerate
-from cluster.agents.policy.changelog import is_changelog
+from cluster.agents.policy.changelogs.merge import is_changelog
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.snapshot import GITLINK
 from cluster.agents.workspace.workspace import GitWorkspace

@@ -11,7 +11,7 @@ from collections.abc import Callable, Hashable
 
 from msgspec.structs import replace
 
-from cluster.agents.policy.merge_problems import Problem, full_text
+from cluster.agents.policy.merging.problems import Problem, full_text
 from cluster.agents.policy.text import head
 from cluster.agents.steps import FORBIDDEN
 from swoosh import limits

@@ -17,7 +17,7 @@ from cluster.agents.home import Home
 from cluster.agents.notifications import sending
 from cluster.agents.notifications.sent import SentEvents
 from cluster.agents.policy.notices import Notice, NoticeKind
-from cluster.agents.policy.notifications import Event, Message, events_of, message_of
+from cluster.agents.policy.reports.notifications import Event, Message, events_of, message_of
 from cluster.agents.policy.views.slices import in_slices
 from cluster.agents.policy.views.source import Source
 from cluster.agents.transcripts.scrubbing import scrubber_for

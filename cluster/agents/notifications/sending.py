@@ -12,7 +12,7 @@ from contextlib import suppress
 from importlib.util import find_spec
 from urllib.parse import unquote
 
-from cluster.agents.policy.notifications import Message
+from cluster.agents.policy.reports.notifications import Message
 from cluster.agents.policy.scrubbing import Scrubber
 from cluster.agents.policy.text import short_line
 from cluster.runtime.clock import Clock, within

@@ -1,1 +1,1 @@
-"""The page server of `swoosh up`: the page that nodes serve, plus what needs the repository or the user's key."""
+"""Serves the page for `swoosh up`. It adds to a node's page whatever needs the repository or the user's key."""

@@ -10,7 +10,7 @@ from typing import BinaryIO
 import msgspec
 from aiohttp import web
 
-from cluster.agents.merging.check_output import output_file
+from cluster.agents.checks.output import output_file
 from cluster.agents.page.context import PAGE
 from cluster.agents.page.responses import PageError, json_response, parameter
 from cluster.agents.transcripts.scrubbing import scrubber_for

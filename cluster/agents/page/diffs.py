@@ -22,10 +22,10 @@ from cluster.agents.changes.files import BYTES_MAX, ChangedFile, Fold, changed_f
 from cluster.agents.changes.isolated import isolated
 from cluster.agents.changes.listing import ListedFile, listed
 from cluster.agents.changes.rendering import Job, render
-from cluster.agents.merging.result import whole_change
 from cluster.agents.page.context import PAGE
 from cluster.agents.page.responses import PageError, as_sentence, json_response, parameter
 from cluster.agents.policy.text import SHORT
+from cluster.agents.take.outstanding import whole_change
 from swoosh import limits
 from swoosh.text import legible
 

@@ -8,7 +8,7 @@ from importlib.resources import files
 from aiohttp import web
 
 from cluster.agents.page.responses import PageError
-from cluster.agents.policy.page_files import HEADERS, MEDIA
+from cluster.agents.policy.views.page_files import HEADERS, MEDIA
 
 routes = web.RouteTableDef()
 

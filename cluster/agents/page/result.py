@@ -8,11 +8,11 @@ import msgspec
 from aiohttp import web
 
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.merging.result import outstanding, own_tip
-from cluster.agents.merging.user_revert import revert_task
 from cluster.agents.page.context import PAGE, Page
 from cluster.agents.page.responses import PageError, as_sentence, json_response
-from cluster.agents.policy.result import Outstanding, result_of
+from cluster.agents.policy.status.result import Outstanding, result_of
+from cluster.agents.revert.request import revert_task
+from cluster.agents.take.outstanding import outstanding, own_tip
 from swoosh.client.tasks import Snapshot
 from swoosh.errors import UNREADABLE
 from swoosh.state import TaskState

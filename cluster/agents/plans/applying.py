@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from cluster.agents.compatibility.plans import add_tasks
-from cluster.agents.policy.plan import Plan
+from cluster.agents.policy.plans.model import Plan
+from cluster.agents.policy.plans.sync import Change, Sync, only_add
+from cluster.agents.policy.plans.sync_steps import Step, StepKind
 from cluster.agents.policy.refusals import why_not
-from cluster.agents.policy.sync import Change, Sync, only_add
-from cluster.agents.policy.sync_steps import Step, StepKind
 from swoosh.client import Accepted, Board, Refused, Unknown
 
 

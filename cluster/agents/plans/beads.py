@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from cluster.agents.plans.ordering import Draft, ordered_plan
 from cluster.agents.plans.records import Record, check_distinct, joined, unread_fields
-from cluster.agents.policy.plan import ItemState, Note, Plan, PlanFormat, PlanItem
+from cluster.agents.policy.plans.model import ItemState, Note, Plan, PlanFormat, PlanItem
 from swoosh.task_ids import task_id
 
 _NO_WORK = ("message", "event", "gate", "agent", "role", "rig")

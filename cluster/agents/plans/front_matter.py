@@ -11,7 +11,7 @@ from typing import Any
 import yaml
 
 from cluster.agents.plans.records import Record
-from cluster.agents.policy.plan import PlanError
+from cluster.agents.policy.plans.model import PlanError
 
 _OPENING = re.compile(r"\s*+---[ \t]*\n(?=(?:[ \t]*(?:#.*)?\n)*[ \t]*+[\w\"' -]+:)")
 _CLOSING = re.compile(r"^(?:---|\.\.\.)[ \t]*$", re.MULTILINE)

@@ -16,7 +16,7 @@ from cluster.agents.plans.notation import STATES, read_item
 from cluster.agents.plans.numbered import enclosing_task, feature_of, is_step, numbered_item, parts_of
 from cluster.agents.plans.ordering import Draft, follow_in_groups, ordered_plan
 from cluster.agents.plans.records import Record, parse_records
-from cluster.agents.policy.plan import ItemState, Note, Plan, PlanError, PlanFormat
+from cluster.agents.policy.plans.model import ItemState, Note, Plan, PlanError, PlanFormat
 from swoosh.state import PRIORITY_NORMAL
 
 _HEAD = re.compile(r"\**(?P<number>\d{1,5}(?:\.\d{1,5})*[a-z]?)\\?[.):]?\**\s+")

@@ -16,7 +16,7 @@ from textwrap import dedent
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
-from cluster.agents.policy.plan import Note
+from cluster.agents.policy.plans.model import Note
 from cluster.agents.policy.text import short_line
 
 CODE = r"(?P<code>(?<!`)(?P<ticks>`++)[^`]++(?P=ticks))"

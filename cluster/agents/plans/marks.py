@@ -7,7 +7,7 @@ import re
 from typing import NamedTuple
 
 from cluster.agents.plans.markdown import CODE
-from cluster.agents.policy.plan import PlanItem
+from cluster.agents.policy.plans.model import PlanItem
 from cluster.agents.policy.text import short_line
 from swoosh.state import PRIORITY_LOWEST, PRIORITY_NORMAL
 from swoosh.task_ids import task_id

@@ -22,7 +22,7 @@ from cluster.agents.plans import first_notation
 from cluster.agents.plans.markdown import Checkbox, Document, Heading, normalized, split_wrapped
 from cluster.agents.plans.marks import split_mark, write_mark
 from cluster.agents.plans.ordering import Draft, follow_in_groups, ordered_plan
-from cluster.agents.policy.plan import ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
+from cluster.agents.policy.plans.model import ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
 from cluster.agents.policy.text import short_line
 from swoosh import limits
 from swoosh.state import PRIORITY_NORMAL

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.agents.plans.markdown import Checkbox
 from cluster.agents.plans.notation import STATES, Parsed
-from cluster.agents.policy.plan import ItemState, Note, PlanItem
+from cluster.agents.policy.plans.model import ItemState, Note, PlanItem
 from swoosh import limits
 from swoosh.task_ids import task_id
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from cluster.agents.policy.plan import ItemGroup, ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
+from cluster.agents.policy.plans.model import ItemGroup, ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
 from cluster.agents.policy.text import listed
 from swoosh import limits
 

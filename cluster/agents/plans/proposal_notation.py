@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from cluster.agents.plans.notation import write_checklist
 from cluster.agents.plans.reading import parse_plan
-from cluster.agents.policy.plan import PlanError, PlanItem
-from cluster.agents.policy.plan_validation import validate
-from cluster.agents.policy.proposals import Proposal, faults, members_of, tidied
+from cluster.agents.policy.plans.model import PlanError, PlanItem
+from cluster.agents.policy.plans.proposals import Proposal, faults, members_of, tidied
+from cluster.agents.policy.plans.validation import validate
 from swoosh.client.tasks import Seen
 from swoosh.state import ProposedTask
 

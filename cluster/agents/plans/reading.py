@@ -13,7 +13,7 @@ from cluster.agents.plans import beads, kiro, spec_kit, task_files, task_master
 from cluster.agents.plans.markdown import Document, normalized
 from cluster.agents.plans.notation import read_checklist
 from cluster.agents.plans.records import Record, line_and_cause, parse_records
-from cluster.agents.policy.plan import ItemState, Note, Plan, PlanError, PlanFormat
+from cluster.agents.policy.plans.model import ItemState, Note, Plan, PlanError, PlanFormat
 from swoosh.text import decode, why
 
 BYTES_MAX = 32 * 1024 * 1024

@@ -10,7 +10,7 @@ from typing import Any
 
 from cluster.agents.plans.markdown import normalized
 from cluster.agents.plans.marks import PRIORITIES
-from cluster.agents.policy.plan import ItemState, Note, PlanError, PlanItem, place
+from cluster.agents.policy.plans.model import ItemState, Note, PlanError, PlanItem, place
 from swoosh.state import PRIORITY_NORMAL
 from swoosh.text import json_fault, once
 

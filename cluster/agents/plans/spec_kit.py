@@ -17,7 +17,7 @@ from cluster.agents.plans.marks import PRIORITIES
 from cluster.agents.plans.notation import phase_name, phase_of, read_item
 from cluster.agents.plans.numbered import enclosing_task, feature_of, is_step, numbered_item, parts_of
 from cluster.agents.plans.ordering import Draft, follow_in_groups, ordered_plan
-from cluster.agents.policy.plan import ABOUT_PHASE, Note, Plan, PlanError, PlanFormat
+from cluster.agents.policy.plans.model import ABOUT_PHASE, Note, Plan, PlanError, PlanFormat
 from cluster.agents.policy.text import short_line
 from swoosh.state import PRIORITY_NORMAL
 

@@ -16,7 +16,7 @@ from cluster.agents.plans.front_matter import keys_of, split_front_matter
 from cluster.agents.plans.notation import phase_name
 from cluster.agents.plans.ordering import Draft, ordered_plan
 from cluster.agents.plans.records import Record, check_distinct, joined, unread_fields
-from cluster.agents.policy.plan import ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
+from cluster.agents.policy.plans.model import ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
 from swoosh.task_ids import task_id
 
 _BACKLOG_NAME = re.compile(r"(?P<id>[A-Za-z]+-\d+(?:\.\d+)*) - (?P<title>.*)\.md")

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from cluster.agents.plans.notation import phase_name
 from cluster.agents.plans.ordering import Draft, ordered_plan
 from cluster.agents.plans.records import Record, check_distinct, joined, unread_fields
-from cluster.agents.policy.plan import ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
+from cluster.agents.policy.plans.model import ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
 from cluster.agents.policy.text import short_line
 from swoosh.task_ids import task_id
 

@@ -2,7 +2,7 @@
 
 A driver has a list of the notices that hold now. `swoosh up` stores them with its record, and every view shows them.
 A new kind takes a member of ``NoticeKind`` and, if it is a need, a line in ``HEADINGS``. Mergers record theirs
-in the log instead, since they concern every machine; see merge_problems.py.
+in the log instead, since they concern every machine; see merging/problems.py.
 """
 
 from __future__ import annotations

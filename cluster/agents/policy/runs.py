@@ -1,4 +1,4 @@
-"""What is known about one run of an agent's command. Adapters fill it in; outcomes.py decides what it means."""
+"""Describes one run of an agent's command. Adapters fill it in; attempts/outcomes.py decides what it means."""
 
 from __future__ import annotations
 

@@ -78,3 +78,8 @@ def quoted(text: str, chars: int | None = None) -> str:
     """The text, or its first characters, with a mark before each line, whatever ends the lines."""
     cut = text if chars is None or len(text) <= chars else f"{text[:chars]}…"
     return "\n".join(f"> {legible(line)}".rstrip() for line in cut.splitlines() or [""])
+
+
+def counted(count: int, noun: str) -> str:
+    """Such as ``1 task`` or ``2 tasks``."""
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"

@@ -1,1 +1,1 @@
-"""Receipts in merge commits, and `swoosh audit`, which verifies them. docs/receipts.md specifies the format."""
+"""Writes the receipts in merge commits, and verifies them for `swoosh audit`. docs/receipts.md describes them."""

@@ -12,7 +12,7 @@ from typing import Literal, NamedTuple
 import msgspec
 
 from cluster.agents.git.change_id import Fingerprint
-from cluster.agents.policy.trailers import ChangeName
+from cluster.agents.policy.commits.change_trailer import ChangeName
 from cluster.agents.receipts.format import Commit, Identity, are_consistent, parse_receipt
 from swoosh import statements
 from swoosh.errors import UNREADABLE, Malformed

@@ -15,8 +15,8 @@ from msgspec.structs import replace
 
 from cluster.agents.git.change_id import NO_CHANGE, Fingerprint
 from cluster.agents.git.command import AGENTS_AT
-from cluster.agents.policy.forge.branch import trailer_in
-from cluster.agents.policy.trailers import CHANGE_TRAILER, ChangeName, changes_named
+from cluster.agents.policy.commits.change_trailer import CHANGE_TRAILER, ChangeName, changes_named
+from cluster.agents.policy.commits.delivery_trailer import trailer_in
 from cluster.agents.receipts.change_format import PassedCheck, StoredReceipt
 from cluster.agents.receipts.format import Commit, receipt_line
 from cluster.agents.receipts.trust import Trust, invitations_in

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.receipts.audit import History
 from cluster.agents.receipts.format import Commit, parse_commit
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from cluster.agents.policy.findings import READ_FIRST, by_weight, rank, run_sentences, sentence, weight
+from cluster.agents.policy.submissions.findings import READ_FIRST, by_weight, rank, run_sentences, sentence, weight
 from cluster.agents.policy.text import SHORT, listed, short_line
 from cluster.agents.receipts.audit import Audit, Origin, Other
 from cluster.agents.receipts.changes import Change, Status

@@ -10,7 +10,7 @@ from enum import StrEnum
 
 import msgspec
 
-from cluster.agents.policy.approvals import LOWERED_HASH
+from cluster.agents.policy.submissions.approvals import LOWERED_HASH
 from cluster.agents.receipts import format as receipts
 from cluster.agents.receipts.evidence import parse_evidence
 from cluster.agents.receipts.format import Commit, Identity, Receipt

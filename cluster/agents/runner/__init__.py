@@ -1,1 +1,1 @@
-"""Drivers that run attempts: they read the board, ask a policy, act, and start over."""
+"""Runs workers and reviewers. Each driver reads the board, asks a policy, acts, and starts over."""

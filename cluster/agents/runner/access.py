@@ -8,8 +8,8 @@ from pathlib import Path
 from cluster.agents.adapters.base import Access
 from cluster.agents.git.command import Git
 from cluster.agents.interfaces import Job, Shell, Workspace
+from cluster.agents.policy.attempts.permissions import LOCAL_GIT
 from cluster.agents.policy.ecosystems.files import ordinary_commands
-from cluster.agents.policy.permissions import LOCAL_GIT
 from cluster.agents.policy.text import listed
 from swoosh.state import AttemptRole
 

@@ -21,6 +21,8 @@ from dataclasses import dataclass, replace
 from functools import partial, reduce
 
 from cluster.agents.evidence.examiner import Examiner, Failed, Work
+from cluster.agents.evidence.policy import conclusions
+from cluster.agents.evidence.policy.diff import Diff
 from cluster.agents.git.remote import ContentRefused, NotPushed, Withheld
 from cluster.agents.interfaces import (
     DependenciesUnfit,
@@ -35,16 +37,20 @@ from cluster.agents.interfaces import (
     Submission,
     Workspace,
 )
-from cluster.agents.policy import outcomes, scheduling, supervision
-from cluster.agents.policy.commit_message import commit_body
-from cluster.agents.policy.evidence import conclusions
-from cluster.agents.policy.evidence.diff import Diff
-from cluster.agents.policy.evidence.sources import ignored_earlier, still_missing
-from cluster.agents.policy.findings import sentence
-from cluster.agents.policy.permissions import how_to_allow, is_untrusted
-from cluster.agents.policy.pull_dependencies import TASKS_NAMED, Delivered, included_work, unmerged_dependencies
+from cluster.agents.policy.attempts import outcomes, supervision
+from cluster.agents.policy.attempts.permissions import how_to_allow, is_untrusted
+from cluster.agents.policy.commits.message_body import commit_body
+from cluster.agents.policy.ecosystems.source_files import ignored_earlier, still_missing
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
-from cluster.agents.policy.submission import notes
+from cluster.agents.policy.scheduling import scheduler
+from cluster.agents.policy.submissions.findings import sentence
+from cluster.agents.policy.submissions.gate_rules import notes
+from cluster.agents.policy.tasks.unmerged_dependencies import (
+    TASKS_NAMED,
+    Delivered,
+    included_work,
+    unmerged_dependencies,
+)
 from cluster.agents.policy.text import SHORT, head, listed, one_line
 from cluster.agents.runner.connection import Connection
 from cluster.agents.runner.requests import Requests
@@ -110,7 +116,7 @@ class Attempt:
     def __init__(self, agent: Identity, connection: Connection, repository: Repository, name: str, board: Seen) -> None:
         self._agent, self._connection, self._repository = agent, connection, repository
         self.name, self.board = name, board
-        self.number, self.merges = self.task.claims, scheduling.merges(board)
+        self.number, self.merges = self.task.claims, scheduler.merges(board)
         self.started_ms = connection.now_ms
         self.workspace: Workspace | None = None
         self.executions: list[Execution] = []

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 
-from cluster.agents.policy.goals import repeats_title
+from cluster.agents.policy.plans.goals import repeats_title
 from cluster.agents.policy.text import listed, quoted, short_line
 from swoosh import limits
 from swoosh.state import BoardTask, TaskRules, TaskState

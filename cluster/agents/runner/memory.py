@@ -1,4 +1,4 @@
-"""Measures the memory of this process's attempts and reviews, and asks ``policy/memory.py`` whether another one fits.
+"""Measures the memory of this process's attempts and reviews. ``policy/attempts/memory.py`` says if another fits.
 
 An attempt includes every command that runs for it: the setup, the agent with its children, and the checks.
 """
@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 
 from cluster.agents import process
-from cluster.agents.policy import memory as policy
+from cluster.agents.policy.attempts import memory as policy
 from cluster.runtime import system
 from cluster.runtime.clock import Clock
 from swoosh.state import AttemptRole

@@ -10,11 +10,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.agents.interfaces import Saved, Shell, Submission, Workspace
-from cluster.agents.policy import outcomes, proposals
-from cluster.agents.policy.outcomes import Circumstances, Finished
-from cluster.agents.policy.proposals import Proposal
-from cluster.agents.policy.queue_status import counted
+from cluster.agents.policy.attempts import outcomes
+from cluster.agents.policy.attempts.outcomes import Circumstances, Finished
+from cluster.agents.policy.plans import proposals
+from cluster.agents.policy.plans.proposals import Proposal
 from cluster.agents.policy.runs import Run, Unavailability
+from cluster.agents.policy.text import counted
 from cluster.agents.runner import planning_prompt
 from cluster.agents.runner.attempt import Attempt, MessageUnread, NotAccepted, check_accepted
 from cluster.agents.runner.prompts import FollowUp

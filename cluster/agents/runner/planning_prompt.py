@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterator, Sequence
 
 from cluster.agents.interfaces import Shell
-from cluster.agents.policy import proposals
-from cluster.agents.policy.supervision import unread
+from cluster.agents.policy.attempts.supervision import unread
+from cluster.agents.policy.plans import proposals
 from cluster.agents.policy.text import one_line, short_line
 from cluster.agents.runner import background, prompts
 from swoosh import limits

@@ -1,7 +1,7 @@
 """The agents of one process that run the same command, and the loop that each of them follows.
 
-An agent reads the board, asks ``policy/pool.py`` what to do, does it, and starts over. worker.py and reviewer.py say
-what it does with a task.
+An agent reads the board, asks ``policy/attempts/pool.py`` what to do, does it, and starts over. worker.py and
+reviewer.py say what it does with a task.
 
 Idle agents cost nothing. A change of the board wakes one agent of each role. Each agent that has read the board wakes
 one more, but only if there is work for that one. No agent tries a task that another one in its process has chosen.
@@ -22,17 +22,17 @@ from enum import Enum, auto
 from math import inf
 
 from cluster.agents.evidence.examiner import Examiner
+from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.interfaces import Identity, Launcher, Repository
-from cluster.agents.policy import pool as policy
-from cluster.agents.policy import scheduling
-from cluster.agents.policy.availability import Availability, RunFacts
-from cluster.agents.policy.evidence.conclusions import EvidenceMode
-from cluster.agents.policy.pool import Finish, Idle, Queue, Quit, Situation, Take, Wait
-from cluster.agents.policy.reviews import Retry
-from cluster.agents.policy.routing import Workers, present, worker_pool
+from cluster.agents.policy.attempts import pool as policy
+from cluster.agents.policy.attempts.availability import Availability, RunFacts
+from cluster.agents.policy.attempts.pool import Finish, Idle, Queue, Quit, Situation, Take, Wait
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.runs import Unavailability
-from cluster.agents.policy.status import until_text
+from cluster.agents.policy.scheduling import scheduler
+from cluster.agents.policy.scheduling.review_limits import Retry
+from cluster.agents.policy.scheduling.routing import Workers, present, worker_pool
+from cluster.agents.policy.status.task_wording import until_text
 from cluster.agents.policy.text import short_line
 from cluster.agents.runner.connection import Connection, SharedView
 from cluster.agents.runner.idle import IDLE_SECONDS, IdleAgents
@@ -116,7 +116,7 @@ class Shared:
         self._chosen: Counter[tuple[AttemptRole, str, int]] = Counter()
         """How many agents are at a task, by role, task and its number of claims when they chose it. A task that is
         claimed and given back is thus free again, even while its last agent still cleans up."""
-        self._offers: scheduling.Offers | None = None
+        self._offers: scheduler.Offers | None = None
         self.news: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Is done when the board has changed, and is then replaced."""
         self._outdated = asyncio.Event()
@@ -165,12 +165,12 @@ class Shared:
             for role in pool.queued:
                 pool.idle[role].wake_first()
 
-    def offers(self, board: Seen) -> scheduling.Offers:
+    def offers(self, board: Seen) -> scheduler.Offers:
         """What this board offers to agents."""
         if self._offers is None or self._offers.board is not board:
             workers = self.workers()
             reviewers = present(self._announced, AttemptRole.REVIEW, workers.now_ms)
-            self._offers = scheduling.Offers(board, workers, has_reviewers=bool(reviewers))
+            self._offers = scheduler.Offers(board, workers, has_reviewers=bool(reviewers))
         return self._offers
 
     def workers(self) -> Workers:

@@ -12,7 +12,7 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 
-from cluster.agents.policy.pool import Presence, presence
+from cluster.agents.policy.attempts.pool import Presence, presence
 from cluster.agents.runner.pool import Agent
 from cluster.runtime.clock import within
 from cluster.runtime.together import end_all

@@ -1,7 +1,8 @@
 """What agents are told. A prompt is plain text that any program can read, and promises only what the agent can do.
 
-Some programs print their prompt. So no line here begins with one of the words that ``policy/replies.py`` looks for.
-Messages, comments and quoted code have ``> `` before each of their lines, so that none can pass for one of SWOOSH's.
+Some programs print their prompt. So no line here begins with one of the words that ``policy/attempts/replies.py`` looks
+for. Messages, comments and quoted code have ``> `` before each of their lines, so that none can pass for one of
+SWOOSH's.
 """
 
 from __future__ import annotations
@@ -18,16 +19,16 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from cluster.agents.interfaces import Change, Resumed, Shell
-from cluster.agents.policy import findings
-from cluster.agents.policy.dropping import all_waiting_for
-from cluster.agents.policy.evidence.sources import ignored_earlier
-from cluster.agents.policy.goals import repeats_title
-from cluster.agents.policy.interdiff import interdiff
-from cluster.agents.policy.replies import UNCHANGED
-from cluster.agents.policy.result import reasons_to_read
-from cluster.agents.policy.scheduling import INCONCLUSIVE
-from cluster.agents.policy.submission import OTHER_VERSION
-from cluster.agents.policy.supervision import unread
+from cluster.agents.policy.attempts.replies import UNCHANGED
+from cluster.agents.policy.attempts.supervision import unread
+from cluster.agents.policy.ecosystems.source_files import ignored_earlier
+from cluster.agents.policy.plans.goals import repeats_title
+from cluster.agents.policy.scheduling.scheduler import INCONCLUSIVE
+from cluster.agents.policy.status.result import reasons_to_read
+from cluster.agents.policy.submissions import findings
+from cluster.agents.policy.submissions.gate_rules import OTHER_VERSION
+from cluster.agents.policy.submissions.interdiff import interdiff
+from cluster.agents.policy.tasks.dropping import all_waiting_for
 from cluster.agents.policy.text import SHORT, listed, quoted, short_line
 from cluster.agents.runner import background
 from swoosh import limits

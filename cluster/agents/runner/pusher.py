@@ -12,9 +12,9 @@ from math import inf
 
 from cluster.agents.git.remote import AccessRefused, ContentRefused, Withheld
 from cluster.agents.interfaces import Repository, RepositoryError
-from cluster.agents.policy.pushes import Scan
+from cluster.agents.policy.submissions.pushes import Scan
+from cluster.agents.policy.submissions.unpushed import RETRY_SECONDS, RETRY_SECONDS_MAX, is_due
 from cluster.agents.policy.text import one_line
-from cluster.agents.policy.unpushed import RETRY_SECONDS, RETRY_SECONDS_MAX, is_due
 from cluster.agents.runner.attempt import delivered_commit
 from cluster.agents.steps import with_text
 from cluster.runtime.backoff import Backoff

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from cluster.agents.interfaces import Execution
-from cluster.agents.policy import agent_requests
+from cluster.agents.policy.attempts import agent_requests
 from cluster.agents.runner.connection import Connection
 from cluster.agents.steps import refused_by
 from swoosh.client import Accepted, Outcome

@@ -13,12 +13,13 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from cluster.agents.interfaces import Change, Execution, Identity, Job, RepositoryError
-from cluster.agents.policy import agent_requests, outcomes, supervision, text
-from cluster.agents.policy.interdiff import approved_commit
-from cluster.agents.policy.permissions import is_untrusted
-from cluster.agents.policy.replies import Approval, Rejection
-from cluster.agents.policy.reviews import Retry
+from cluster.agents.policy import text
+from cluster.agents.policy.attempts import agent_requests, outcomes, supervision
+from cluster.agents.policy.attempts.permissions import is_untrusted
+from cluster.agents.policy.attempts.replies import Approval, Rejection
 from cluster.agents.policy.runs import Run, Unavailability
+from cluster.agents.policy.scheduling.review_limits import Retry
+from cluster.agents.policy.submissions.interdiff import approved_commit
 from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import record, report_of, usage_of
 from cluster.agents.runner.pool import Agent, Pool, Result

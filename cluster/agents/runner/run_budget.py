@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from functools import reduce
 
 from cluster.agents.interfaces import Execution
-from cluster.agents.policy.supervision import LAST_REPORT_SECONDS, Hold, Stop
+from cluster.agents.policy.attempts.supervision import LAST_REPORT_SECONDS, Hold, Stop
 from swoosh import budgets
 from swoosh.state import AttemptCause, Budget, Usage
 

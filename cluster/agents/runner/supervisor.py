@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import TypeVar
 
-from cluster.agents.policy.supervision import Stop
+from cluster.agents.policy.attempts.supervision import Stop
 from cluster.runtime.clock import Clock, done_by
 
 LOOK_SECONDS = 0.5

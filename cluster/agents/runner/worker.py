@@ -28,14 +28,16 @@ from cluster.agents.interfaces import (
     Saved,
     Submission,
 )
-from cluster.agents.policy import findings, outcomes, supervision, text
-from cluster.agents.policy.outcomes import Circumstances, Finished
-from cluster.agents.policy.permissions import is_untrusted
-from cluster.agents.policy.replies import UNCHANGED, subject_in
-from cluster.agents.policy.routing import worker_pool
+from cluster.agents.policy import text
+from cluster.agents.policy.attempts import outcomes, supervision
+from cluster.agents.policy.attempts.outcomes import Circumstances, Finished
+from cluster.agents.policy.attempts.permissions import is_untrusted
+from cluster.agents.policy.attempts.replies import UNCHANGED, subject_in
+from cluster.agents.policy.attempts.summaries import summary_after
+from cluster.agents.policy.attempts.supervision import Answer, Lost, Stop, Tell
 from cluster.agents.policy.runs import Run, Unavailability
-from cluster.agents.policy.summaries import summary_after
-from cluster.agents.policy.supervision import Answer, Lost, Stop, Tell
+from cluster.agents.policy.scheduling.routing import worker_pool
+from cluster.agents.policy.submissions import findings
 from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost, MessageUnread, NotAccepted
 from cluster.agents.runner.planning import Faulty, Planning, ProposalRefused

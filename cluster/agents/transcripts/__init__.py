@@ -1,1 +1,1 @@
-"""Transcripts: what an agent was told, did and said, without secrets, in a file that people read while it grows."""
+"""Writes and reads transcripts. A transcript has an agent's prompt, actions and output, with secrets removed."""

@@ -1,1 +1,1 @@
-"""The private repository of an attempt or a check: how it is made, confined, saved and inspected."""
+"""Makes, confines, saves and inspects workspaces. A workspace is the private repository of an attempt or a check."""

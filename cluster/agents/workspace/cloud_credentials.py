@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.agents.home import config_folder
-from cluster.agents.policy.permissions import Cloud
+from cluster.agents.policy.attempts.permissions import Cloud
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,7 +3,7 @@
 ROOT/REPOSITORY-DIGITS/agents/NAME/TASK.N           attempt N at a task
 ROOT/REPOSITORY-DIGITS/agents/NAME/review-TASK.N    a review
 ROOT/REPOSITORY-DIGITS/_checks/PURPOSE.N            a check, a trial merge, or the hooks of the gate
-ROOT/REPOSITORY-DIGITS/_caches/                     what is kept between checks (merging/caches.py)
+ROOT/REPOSITORY-DIGITS/_caches/                     what is kept between checks (checks/caches.py)
 ROOT/REPOSITORY-DIGITS/_packages/                   what package managers have downloaded (tool_caches.py)
 ROOT/REPOSITORY-DIGITS/_prepared/                   what the setup has made (prepared.py)
 """

@@ -4,10 +4,10 @@
     only the agent's commits do                one commit with the final files, on the base
     nothing does                               the agent's commits, and one more for what it left uncommitted
 
-So a secret that a later commit deletes, or a snapshot of unfinished work, never enters the target's history. Nor does
-a message that a forge would act on, if the work goes into a pull request. The rules are in ``policy/submission.py``.
-A merge commit with edits of its own counts as a fault of the commits, since a rebase would lose those edits.
-Nothing here reads the agent's workspace.
+So a secret that a later commit deletes, or a snapshot of unfinished work, never enters the target's history. Nor does a
+message that a forge would act on, if the work goes into a pull request. The rules are in
+``policy/submissions/gate_rules.py``. A merge commit with edits of its own counts as a fault of the commits, since a
+rebase would lose those edits. Nothing here reads the agent's workspace.
 
 If the agent went back to an older commit and worked there, as after `git switch main`, that commit takes the place of
 the base. On the base itself, the same files would undo all that was merged in between.
@@ -24,11 +24,11 @@ from cluster.agents.git.change_id import change_id
 from cluster.agents.git.command import Git, GitError, git, signing_as
 from cluster.agents.git.plain_merge import has_own_edits, plain_merge
 from cluster.agents.interfaces import Identity, Refusal, RepositoryError, Saved, Submission
-from cluster.agents.policy import submission
-from cluster.agents.policy.forge.text import BREAK, inert
-from cluster.agents.policy.submission import Project
-from cluster.agents.policy.take_messages import conventional_subjects
-from cluster.agents.policy.target import start_branches
+from cluster.agents.policy.commits.user_messages import conventional_subjects
+from cluster.agents.policy.inert_text import BREAK, inert
+from cluster.agents.policy.merging.target import start_branches
+from cluster.agents.policy.submissions import gate_rules
+from cluster.agents.policy.submissions.gate_rules import Project
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate_facts import Commit, Inspector
 from cluster.agents.workspace.gate_hooks import HookRefused, Hooks, Installed, installed_hooks
@@ -51,13 +51,13 @@ async def gate(
         RepositoryError: git or the disk failed.
     """
     if saved.problems:
-        return Refusal(submission.notes(saved.problems))
+        return Refusal(gate_rules.notes(saved.problems))
     fork = saved.base
     try:
         if saved.head != saved.base:
             fork = await git(workspaces.home.git_folder, "merge-base", saved.base, saved.head)
     except GitError:
-        return Refusal((submission.NO_COMMON_HISTORY,))
+        return Refusal((gate_rules.NO_COMMON_HISTORY,))
     installed = await installed_hooks(workspaces.home, saved.base)
     project = Project(rules.check, rules.setup or "", rules.protected or (), hook_files=installed.files)
     inspector = Inspector(workspaces.home, workspaces.clock, fork, project)
@@ -92,7 +92,7 @@ class _Gate:
         try:
             commit = await self._commit()
         except HookRefused as refusal:
-            return Refusal(submission.notes([str(refusal)]))
+            return Refusal(gate_rules.notes([str(refusal)]))
         if (tree := await self._tree(commit)) != self.saved.tree:  # a hook has mended files
             findings = await self.inspector.inspect(tree)
             if findings.refusals:
@@ -110,11 +110,11 @@ class _Gate:
         own = await self._own_commits(is_committed)
         keeps_history = await self._is_fit_history(own)
         # A hook may refuse the body, for example for a long line.
-        messages = [submission.title_message(self.title, self.task, body) for body in dict.fromkeys([self.body, ""])]
-        if own and submission.is_fit_message(own[-1].message, self.task):
-            messages.append(submission.with_trailer(own[-1].message, self.task))
+        messages = [gate_rules.title_message(self.title, self.task, body) for body in dict.fromkeys([self.body, ""])]
+        if own and gate_rules.is_fit_message(own[-1].message, self.task):
+            messages.append(gate_rules.with_trailer(own[-1].message, self.task))
         typed = conventional_subjects(messages[0].partition("\n")[0])
-        messages += [submission.title_message(each, self.task, self.body) for each in typed if each != self.title]
+        messages += [gate_rules.title_message(each, self.task, self.body) for each in typed if each != self.title]
         if self.rules.delivery:
             messages = list(map(inert, messages))
         if not self.installed.names:
@@ -197,7 +197,7 @@ class _Gate:
             return False
         for commit in own:
             is_inspected = (commit.parents, commit.tree) == ((base,), self.saved.tree)
-            if not submission.is_fit_message(commit.message, self.task):
+            if not gate_rules.is_fit_message(commit.message, self.task):
                 return False
             if self.rules.delivery and BREAK in inert(commit.message):  # the forge would close an issue, for example
                 return False

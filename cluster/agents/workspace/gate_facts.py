@@ -1,4 +1,4 @@
-"""Reads from the user's repository what the rules in ``policy/submission.py`` need to know.
+"""Reads from the user's repository what the rules in ``policy/submissions/gate_rules.py`` need to know.
 
 Only plumbing runs here, so no program or setting that came with a submission does. A diff may have any size: it goes to
 a file, and is scanned in pieces between which other work on the event loop goes on.
@@ -19,8 +19,8 @@ from typing import BinaryIO, NamedTuple
 
 from cluster.agents.git.command import Git, GitError, zero_ended
 from cluster.agents.home import Home
-from cluster.agents.policy import submission
-from cluster.agents.policy.submission import FileChange, Inspection, Kind, Lines, Project
+from cluster.agents.policy.submissions import gate_rules
+from cluster.agents.policy.submissions.gate_rules import FileChange, Inspection, Kind, Lines, Project
 from cluster.agents.workspace.includes import ignored_among
 from cluster.runtime.clock import Clock
 
@@ -102,7 +102,7 @@ class Inspector:
         sizes = await self._sizes(entries)
         changes = [await self._change(each, sizes) for each in entries]
         with TemporaryDirectory(prefix="swoosh-gate-") as scratch:
-            large = [each.path for each in changes if submission.is_very_large(each)]
+            large = [each.path for each in changes if gate_rules.is_very_large(each)]
             lines = await self._scan(old, new, large, Path(scratch) / "diff")
             changes = [
                 replace(change, lines=lines.get((entry.old_object, entry.new_object), Lines()))
@@ -115,7 +115,7 @@ class Inspector:
             submodules=await self._submodules(new) if any(each.new is Kind.GITLINK for each in changes) else (),
             known_secrets=await self._in_base({secret.value for each in changes for secret in each.lines.secrets}),
         )
-        return submission.inspect(changes, facts)
+        return gate_rules.inspect(changes, facts)
 
     async def _sizes(self, entries: Sequence[Entry]) -> dict[str, int]:
         """{blob: bytes} for both sides of the entries."""
@@ -130,7 +130,7 @@ class Inspector:
         async def text(blob: str) -> str:
             return await self._git("cat-file", "blob", blob) if 0 < sizes.get(blob, 0) <= _TEXT_BYTES_MAX else ""
 
-        is_compared = submission.needs_texts(entry.path)
+        is_compared = gate_rules.needs_texts(entry.path)
         return FileChange(
             entry.path,
             _kind(entry.old_mode),
@@ -153,7 +153,7 @@ class Inspector:
         found: dict[tuple[str, str], Lines] = defaultdict(Lines)
         with file.open("rb") as patch:
             for blobs, added, removed, overlap in _pieces(patch):
-                found[blobs] += submission.scan(added, removed) + Lines(secrets=submission.scan(overlap).secrets)
+                found[blobs] += gate_rules.scan(added, removed) + Lines(secrets=gate_rules.scan(overlap).secrets)
                 await self._clock.sleep(0)
         return found
 
@@ -240,7 +240,7 @@ async def ignored_near(home: Home, changes: Sequence[FileChange]) -> list[str]:
     added = [each for each in changes if each.new is not None and (each.old is not each.new or each.moved_from)]
     files, folders = set[str](), set[str]()
     for change in added:
-        blocking = (path for path in submission.folders_above(change.path) if _is_file(home.top / path))
+        blocking = (path for path in gate_rules.folders_above(change.path) if _is_file(home.top / path))
         if (path := next(blocking, None)) or _is_file(home.top / change.path):
             files.add(path or change.path)
             continue

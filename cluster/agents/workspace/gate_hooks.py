@@ -15,9 +15,9 @@ from pathlib import Path
 from cluster.agents.git.command import Git, signing_as, zero_ended
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
-from cluster.agents.policy import submission
 from cluster.agents.policy.paths import matches
 from cluster.agents.policy.runs import Stop
+from cluster.agents.policy.submissions import gate_rules
 from cluster.agents.process import Output, run
 from cluster.agents.workspace.gate_facts import Commit, Entry, parse_entries
 from cluster.agents.workspace.includes import hook_command
@@ -51,7 +51,7 @@ async def installed_hooks(home: Home, base: str) -> Installed:
     if paths := [path for name in NAMES if (path := tracked_path(folder / name))]:
         names |= {Path(path).name for path in await git.entries("ls-tree", "-z", "--name-only", base, "--", *paths)}
     places = (folder, *((folder / name).resolve() for name in names))  # a hook may be a link to a tracked script
-    files = submission.hook_files(*filter(None, map(tracked_path, places)))
+    files = gate_rules.hook_files(*filter(None, map(tracked_path, places)))
     return Installed(tuple(name for name in NAMES if name in names), files)
 
 

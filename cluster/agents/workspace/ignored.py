@@ -8,7 +8,7 @@ from itertools import islice
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.policy.evidence.sources import is_source, is_tool_output, without_compiled
+from cluster.agents.policy.ecosystems.source_files import is_source, is_tool_output, without_compiled
 from swoosh.text import legible
 
 _FILES_MAX = 5_000

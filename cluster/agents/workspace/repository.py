@@ -14,7 +14,6 @@ from tempfile import TemporaryDirectory
 from cluster.agents.git.branches import Branches, rework_branch, task_branch, task_patterns
 from cluster.agents.git.command import AGENTS_AT, Git, GitError
 from cluster.agents.git.dependencies import own_start, with_dependencies
-from cluster.agents.git.pull_branch import stacked, unpushed
 from cluster.agents.git.remote import AccessRefused, ContentRefused, NotPushed, Update
 from cluster.agents.interfaces import (
     Change,
@@ -28,14 +27,15 @@ from cluster.agents.interfaces import (
     Submission,
 )
 from cluster.agents.names import hold_name
-from cluster.agents.policy.pushes import ALL_PATHS, Scan
-from cluster.agents.policy.target import lacks_merge, start_branches
+from cluster.agents.policy.merging.target import lacks_merge, start_branches
+from cluster.agents.policy.submissions.pushes import ALL_PATHS, Scan
 from cluster.agents.policy.text import SHORT, one_line
 from cluster.agents.workspace import resources
 from cluster.agents.workspace.discarded import Discarded
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate import gate
 from cluster.agents.workspace.old_worktrees import OldWorktree, old_worktrees
+from cluster.agents.workspace.pull_request_branch import stacked, unpushed
 from cluster.agents.workspace.records import Record
 from cluster.agents.workspace.resume import choose_earlier, choose_for_forge
 from cluster.agents.workspace.transfer import saved_ref

@@ -17,10 +17,10 @@ from cluster.agents.git.branches import Branches, rework_branch, task_branch
 from cluster.agents.git.command import AGENTS_AT, MERGER, Git
 from cluster.agents.git.dependencies import start_of
 from cluster.agents.git.merge import OURS, THEIRS, Unmerged, merge_into_checkout
-from cluster.agents.git.pull_branch import combined, has_peoples_commits, last_dependency, unpushed
 from cluster.agents.interfaces import ForgeHistory, Resumed
-from cluster.agents.policy.submission import OTHER_VERSION
+from cluster.agents.policy.submissions.gate_rules import OTHER_VERSION
 from cluster.agents.workspace.private import NO_HOOKS
+from cluster.agents.workspace.pull_request_branch import combined, has_peoples_commits, last_dependency, unpushed
 from cluster.agents.workspace.snapshot import GITLINK, TRAILER, ignored_by
 from swoosh.text import legible
 

@@ -21,7 +21,7 @@ from cluster.agents.credentials import HELD
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
 from cluster.agents.home import OUTSIDE_KEYS, Home, Membership, config_folder, known_folders
 from cluster.agents.interfaces import RepositoryError, SandboxMode
-from cluster.agents.policy.permissions import ALLOW_COMMANDS
+from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS
 from cluster.agents.policy.text import tail
 from cluster.agents.workspace import hidden_tokens
 from cluster.agents.workspace.location import IN_CHECKOUT, TEMPORARY, roots

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from cluster.agents.forges.registry import FORGES
-from cluster.agents.policy.forge.issue_tasks import id_in_project, issue_task_id
+from cluster.agents.issues.policy.issue_tasks import id_in_project, issue_task_id
 from cluster.network.repositories import place
 from cluster.node.node import Node
 from cluster.providers import lenient

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from aiohttp import web
 
-from cluster.agents.policy.goals import PRIORITIES
+from cluster.agents.policy.plans.goals import PRIORITIES
 from cluster.http import responses
 from cluster.http.request import NODE, context_of
 from cluster.http.whoosh import adapter, agents, reading, results

@@ -3,7 +3,7 @@
 An issue becomes a task when a person with rights releases it: somebody puts the label on it, or one of
 ``issues.authors`` writes it. The task has the text that was released. What a stranger writes into the issue later does
 not reach the board until the label is put on again. A closed issue drops its task, and one that is opened again opens
-it. A helper with a token does the same by polling; cluster/agents/policy/forge/issue_tasks.py has what both share.
+it. A helper with a token does the same by polling; cluster/agents/issues/policy/issue_tasks.py has what both share.
 
 In Gitea, an issue can also be a Design Brief, and the label ``bzzz-task`` also makes its repository a source of the
 project's content.
@@ -29,7 +29,7 @@ from aiohttp import web
 from cluster.agents.forges.documents import Document
 from cluster.agents.forges.forge_type import IssueEvent
 from cluster.agents.forges.registry import FORGES
-from cluster.agents.policy.forge.issue_tasks import (
+from cluster.agents.issues.policy.issue_tasks import (
     CLOSED,
     REOPENED,
     OnClose,

@@ -3,7 +3,7 @@
 import pytest
 from playwright.async_api import expect
 
-from cluster.agents.policy.goals import NewGoal
+from cluster.agents.policy.plans.goals import NewGoal
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import ProposedTask
 from tests.helpers.page import accepted, assert_accessible, visit

@@ -12,7 +12,7 @@ from cluster.agents.adapters.base import Access, Account, Invocation
 from cluster.agents.adapters.structured import CodingAgent
 from cluster.agents.interfaces import Job, Shell
 from cluster.agents.names import word_of
-from cluster.agents.policy.permissions import ALLOW_COMMANDS
+from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS
 from cluster.agents.policy.text import short_line
 from swoosh.state import AttemptRole
 

@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from tempfile import mkdtemp
 
+from cluster.agents.checks import caches, output
 from cluster.agents.connecting import client_of, is_stopped
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError
@@ -23,7 +24,6 @@ from cluster.agents.local.cleaning.items import Item, Use, files, remove_paths
 from cluster.agents.local.cleaning.machine import folders_of
 from cluster.agents.local.cleaning.refs import SavedWork
 from cluster.agents.local.files import log_file
-from cluster.agents.merging import caches, check_output
 from cluster.agents.names import hold, hold_name, is_held, names_in_use
 from cluster.agents.workspace import prepared, tool_caches
 from cluster.agents.workspace.factory import Workspaces
@@ -68,7 +68,7 @@ async def items_of(home: Home, clock: Clock, say: Callable[[str], None]) -> list
     finished = progress.finished - {record.task for record in Records(home)}  # saving a workspace needs their refs
     found = [*_workspaces(home, clock), *_logs(home, finished), *_checks(home, progress), *_caches(home)]
     found += await work.items(finished)
-    listed = {home.folder / "logs", check_output.folder_of(home), log_file(home)}
+    listed = {home.folder / "logs", output.folder_of(home), log_file(home)}
     return [*found, files("the cluster's data, keys and settings", Use.KEPT, {*home.folder.glob("*")} - listed)]
 
 
@@ -137,7 +137,7 @@ async def _empty(paths: list[str]) -> None:
 
 
 def _checks(home: Home, progress: _Progress) -> Iterator[Item]:
-    passes, failures = check_output.kept_files(home)
+    passes, failures = output.kept_files(home)
     yield files("output of checks that passed", Use.UNNEEDED, passes)
     yield files("output of checks that failed", Use.KEPT if progress.has_unfinished else Use.UNNEEDED, failures)
 

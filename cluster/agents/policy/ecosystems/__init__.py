@@ -1,1 +1,1 @@
-"""What SWOOSH knows about package managers and build tools: one table, and the decisions that follow from it."""
+"""Describes package managers and build tools in one table, and makes the decisions that follow from it."""

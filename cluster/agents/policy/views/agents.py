@@ -12,14 +12,11 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from cluster.agents.policy import status
-from cluster.agents.policy.queue_status import counted
-from cluster.agents.policy.routing import labels_text
-from cluster.agents.policy.task_status import (
-    Asking,
-)
-from cluster.agents.policy.text import short_line
-from cluster.agents.policy.usage import Used, used
+from cluster.agents.policy.scheduling.routing import labels_text
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.task_status import Asking
+from cluster.agents.policy.status.usage import Used, used
+from cluster.agents.policy.text import counted, short_line
 from cluster.agents.policy.views.cards import Badge, TaskLink, Tone, link
 from cluster.agents.policy.views.source import Activity, LocalAgent, Source
 from cluster.agents.policy.views.wording import in_sentence_case
@@ -121,7 +118,9 @@ def _without_number(name: str) -> str:
 
 def _without_claim(agent: LocalAgent, source: Source) -> Agent:
     activity, detail = agent.activity, agent.detail
-    if activity is Activity.IDLE and (why := status.standstill(source.board, source.snapshot.usage, source.now_ms)):
+    if activity is Activity.IDLE and (
+        why := task_wording.standstill(source.board, source.snapshot.usage, source.now_ms)
+    ):
         activity, detail = Activity.PAUSED, why
     return Agent(
         name=short_line(agent.name),

@@ -13,8 +13,8 @@ from itertools import islice
 
 import msgspec
 
-from cluster.agents.policy import status
-from cluster.agents.policy.usage import BudgetUse, Used
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.usage import BudgetUse, Used
 from cluster.agents.policy.views.agents import Agent, agents_of
 from cluster.agents.policy.views.cards import Action, Card, card
 from cluster.agents.policy.views.needs import Need, all_done, needs_of
@@ -154,7 +154,7 @@ def board_view(source: Source, selection: Selection) -> Sliced[BoardView]:
 
 
 def _pause(pause: AgentPause) -> PauseBanner:
-    return PauseBanner(pause.since_ms, pause.now, f"{status.capitalized(status.pause_text(pause))}.")
+    return PauseBanner(pause.since_ms, pause.now, f"{task_wording.capitalized(task_wording.pause_text(pause))}.")
 
 
 def _matching(names: list[str], tasks: Mapping[str, BoardTask], selection: Selection) -> Sliced[list[str]]:

@@ -7,11 +7,10 @@ from enum import StrEnum
 
 import msgspec
 
-from cluster.agents.policy import status
-from cluster.agents.policy.goals import PRIORITIES
-from cluster.agents.policy.queue_status import counted
-from cluster.agents.policy.result import reasons_to_read
-from cluster.agents.policy.task_status import (
+from cluster.agents.policy.plans.goals import PRIORITIES
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.result import reasons_to_read
+from cluster.agents.policy.status.task_status import (
     After,
     Asked,
     Asking,
@@ -28,8 +27,8 @@ from cluster.agents.policy.task_status import (
     Working,
     awaited_input,
 )
-from cluster.agents.policy.text import short_line
-from cluster.agents.policy.usage import Used, used_by
+from cluster.agents.policy.status.usage import Used, used_by
+from cluster.agents.policy.text import counted, short_line
 from cluster.agents.policy.views.source import Activity, Source
 from cluster.agents.policy.views.wording import why_waiting
 from swoosh.client.check_status import CheckStatus
@@ -142,7 +141,7 @@ def _status(name: str, source: Source) -> Badge:
             return Badge("Question", Tone.WARNING)
         case Stuck(code):
             by_person = code in (WaitCause.STOPPED, WaitCause.DECLINED)
-            return Badge(status.stuck_text(code).capitalize(), Tone.WARNING if by_person else Tone.DANGER)
+            return Badge(task_wording.stuck_text(code).capitalize(), Tone.WARNING if by_person else Tone.DANGER)
         case PlanProposed():
             return Badge("Plan to review", Tone.WARNING)
         case Planned():
@@ -206,7 +205,7 @@ def _badges(name: str, source: Source) -> Iterator[Badge]:
         yield Badge(f"{len(task.verdicts)} of {rules.approvals} approvals")
     if task.failures:
         yield Badge(f"Failed {task.failures} of {max(rules.tries, task.failures)} tries", Tone.WARNING)
-    if unread := status.unread_messages(task):
+    if unread := task_wording.unread_messages(task):
         yield Badge(unread)
     yield from (Badge(short_line(label)) for label in task.labels or ())
     if task.outside:

@@ -7,7 +7,7 @@ from graphlib import CycleError
 
 import msgspec
 
-from cluster.agents.policy import proposals
+from cluster.agents.policy.plans import proposals
 from cluster.agents.policy.views.cards import Badge, TaskLink, link, priority_badge
 from cluster.agents.policy.views.graph import Edge, places_of
 from cluster.agents.policy.views.highlight import visible

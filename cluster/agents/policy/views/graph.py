@@ -13,7 +13,7 @@ from itertools import chain
 
 import msgspec
 
-from cluster.agents.policy.queue_status import counted
+from cluster.agents.policy.text import counted
 from cluster.agents.policy.views.cards import TaskLink, link
 from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced
 from cluster.agents.policy.views.source import Source

@@ -17,15 +17,15 @@ from typing import Any
 
 import msgspec
 
-from cluster.agents.policy import merge_problems, notices, status
-from cluster.agents.policy.goals import plan_command, planned_goals
+from cluster.agents.policy import notices
+from cluster.agents.policy.merging import problems
+from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.notices import GRACE_MS
-from cluster.agents.policy.outages import lasting_outage
-from cluster.agents.policy.pull_dependencies import recorded_dependencies
-from cluster.agents.policy.queue_status import counted
-from cluster.agents.policy.routing import start_command
-from cluster.agents.policy.target import TARGET
-from cluster.agents.policy.task_status import (
+from cluster.agents.policy.plans.goals import plan_command, planned_goals
+from cluster.agents.policy.scheduling.outages import lasting_outage
+from cluster.agents.policy.scheduling.routing import start_command
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.task_status import (
     Asked,
     Asking,
     Delayed,
@@ -37,8 +37,9 @@ from cluster.agents.policy.task_status import (
     Stuck,
     status_of,
 )
-from cluster.agents.policy.text import SHORT, listed, one_line, short_line
-from cluster.agents.policy.unpushed import UNPUSHED, is_due
+from cluster.agents.policy.submissions.unpushed import UNPUSHED, is_due
+from cluster.agents.policy.tasks.unmerged_dependencies import recorded_dependencies
+from cluster.agents.policy.text import SHORT, counted, listed, one_line, short_line
 from cluster.agents.policy.views import wording
 from cluster.agents.policy.views.cards import TITLE_CHARS, Action, Tone
 from cluster.agents.policy.views.highlight import visible
@@ -61,7 +62,7 @@ from swoosh.state import (
 )
 
 SENTENCE_CHARS = 400
-NOTICE_HEADINGS = notices.HEADINGS | merge_problems.HEADINGS
+NOTICE_HEADINGS = notices.HEADINGS | problems.HEADINGS
 _NAMED_MAX = 5
 _CHECKED_AGAIN = "This stays listed until the next `swoosh up` checks it again."
 _ALL_TASKS = "all tasks"
@@ -309,7 +310,9 @@ def _of_task(kind: Kind, name: str, source: Source) -> Need:
     match found:
         case Asking(asked):
             command = f"swoosh task show {name}" if asked.choices else answer  # it lists the choices
-            return need(f"{task.agent} {status.asks_text(asked)}: {asked.text}", command, _request(task.claims, asked))
+            return need(
+                f"{task.agent} {task_wording.asks_text(asked)}: {asked.text}", command, _request(task.claims, asked)
+            )
         case Asked(question):
             return need(f"The agent asks: {question}", answer, detail=visible(question))
         case PlanProposed(tasks):
@@ -322,7 +325,7 @@ def _of_task(kind: Kind, name: str, source: Source) -> Need:
             awaited = "your approval" if holds else "a review"
             return need(f"The work of {task.agent} waits for {awaited}. {why}", "swoosh review")
         case OutOfTries(failures):
-            return need(f"It failed {status.times(failures)}. {why}", retry)
+            return need(f"It failed {task_wording.times(failures)}. {why}", retry)
         case Stuck(WaitCause.BUDGET):
             return need(f"{why} A retry gives it a new budget.", retry)
         case Stuck(WaitCause.NO_PROGRESS):
@@ -351,7 +354,7 @@ def _standstill(source: Source) -> Iterator[Need]:
             Kind("paused", "Paused", "pause", actions=(Action.RESUME,)),
             rules.paused.since_ms,
             "No task begins until you resume",
-            wording.sentence(status.pause_text(rules.paused)),
+            wording.sentence(task_wording.pause_text(rules.paused)),
             subject=_ALL_TASKS,
             since_ms=rules.paused.since_ms,
             command="swoosh resume",
@@ -361,7 +364,7 @@ def _standstill(source: Source) -> Iterator[Need]:
             Kind("day_budget", "Budget", "coin", Tone.DANGER, (Action.BUDGETS,)),
             f"{budgets.day_of(source.now_ms)}:{budget.tokens or 0}:{budget.cost_micros or 0}",
             "Today's budget is spent",
-            f"{status.capitalized(spent)}. They go on at 00:00 UTC, or when you raise it.",
+            f"{task_wording.capitalized(spent)}. They go on at 00:00 UTC, or when you raise it.",
             subject=_ALL_TASKS,
             command="swoosh budget --day AMOUNT",
         )
@@ -403,7 +406,7 @@ def _notices(source: Source) -> Iterator[Need]:
                 command=notice.command and one_line(notice.command),
                 is_transient=max(0, source.now_ms - since_ms) < heading.after_ms,
             )
-            if source.has_ended and notice.kind in merge_problems.HEADINGS:  # only a merger clears it
+            if source.has_ended and notice.kind in problems.HEADINGS:  # only a merger clears it
                 need = msgspec.structs.replace(need, sentence=f"{need.sentence} {_CHECKED_AGAIN}")
             yield need
 
@@ -416,16 +419,16 @@ def _accepted(source: Source) -> Iterator[Need]:
     tasks, delivered, queued = source.board.tasks, [], []
     delayed: dict[str, tuple[str, list[str]]] = {}
     told = {UNPUSHED, *(each.kind for each in source.all_notices if each.kind in NOTICE_HEADINGS)}
-    not_to_merge = {each.task for each in source.all_notices if each.kind in merge_problems.INSTEAD_OF_MERGE}
+    not_to_merge = {each.task for each in source.all_notices if each.kind in problems.INSTEAD_OF_MERGE}
     if source.snapshot.queue.target_failure:
-        told.add(merge_problems.Problem.TARGET_BROKEN)
+        told.add(problems.Problem.TARGET_BROKEN)
     for name in sorted(source.board.in_state(TaskState.ACCEPTED), key=lambda name: tasks[name].since_ms):
         match status_of(name, source.board):
             case Queued():
                 queued.append(name)
             case Delivered() if name not in not_to_merge:
                 delivered.append(name)
-            case Delayed(reason, code) if (code or merge_problems.Problem.TARGET_BROKEN) not in told:
+            case Delayed(reason, code) if (code or problems.Problem.TARGET_BROKEN) not in told:
                 delayed.setdefault(code or reason, (reason, []))[1].append(name)
             case _:
                 pass
@@ -488,7 +491,7 @@ def _labels(source: Source) -> Iterator[Need]:
             names,
             source,
             f"{len(names):,} tasks cannot begin",
-            f"{status.capitalized(status.no_worker_text(labels))}. Start one with this command.",
+            f"{task_wording.capitalized(task_wording.no_worker_text(labels))}. Start one with this command.",
             subject=listed(names, _NAMED_MAX),
             command=start_command(labels),
             is_transient=not source.workers.pools,
@@ -531,7 +534,8 @@ def _outage(source: Source) -> Iterator[Need]:
             Kind("outage", "Agents unavailable", tone=Tone.DANGER),
             budgets.day_of(outage.since_ms),
             f"{who} cannot work",
-            f"The agents were unavailable {status.times(outage.attempts)}. The last reason: “{outage.latest.reason}”",
+            f"The agents were unavailable {task_wording.times(outage.attempts)}. "
+            f"The last reason: “{outage.latest.reason}”",
             subject=who,
             since_ms=outage.since_ms,
             command=f"swoosh task show {outage.task}",

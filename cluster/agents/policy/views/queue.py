@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from cluster.agents.policy import queue_status
-from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.status import queue_status
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.views import wording
 from cluster.agents.policy.views.cards import Badge, TaskLink, Tone, link

@@ -7,14 +7,11 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
 
-from cluster.agents.policy.merge_problems import as_notice
+from cluster.agents.policy.merging.problems import as_notice
 from cluster.agents.policy.notices import Notice
-from cluster.agents.policy.queue_status import running_check
-from cluster.agents.policy.routing import Workers, present
-from cluster.agents.policy.task_status import (
-    TaskStatus,
-    status_of,
-)
+from cluster.agents.policy.scheduling.routing import Workers, present
+from cluster.agents.policy.status.queue_status import running_check
+from cluster.agents.policy.status.task_status import TaskStatus, status_of
 from cluster.agents.policy.text import one_line
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.state import AgentPool, AttemptCause, AttemptRole, BoardTask, RunningCheck

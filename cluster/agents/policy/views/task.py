@@ -6,18 +6,15 @@ from collections.abc import Iterator
 
 import msgspec
 
-from cluster.agents.policy import findings, status
-from cluster.agents.policy.replies import UNCHANGED
-from cluster.agents.policy.result import Reason, reasons_to_read
-from cluster.agents.policy.revert import revert_note
-from cluster.agents.policy.task_status import (
-    Asked,
-    Merged,
-    Removed,
-)
+from cluster.agents.policy.attempts.replies import UNCHANGED
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.result import Reason, reasons_to_read
+from cluster.agents.policy.status.task_status import Asked, Merged, Removed
+from cluster.agents.policy.status.usage import BudgetUse, Used, task_budget_use, used, used_by
+from cluster.agents.policy.submissions import findings
+from cluster.agents.policy.submissions.unpushed import waiting_text
+from cluster.agents.policy.tasks.revert import revert_note
 from cluster.agents.policy.text import one_line
-from cluster.agents.policy.unpushed import waiting_text
-from cluster.agents.policy.usage import BudgetUse, Used, task_budget_use, used, used_by
 from cluster.agents.policy.views.cards import Action, Badge, Card, TaskLink, Tone, actions_for, card, link
 from cluster.agents.policy.views.goal import GoalView, goal_view
 from cluster.agents.policy.views.highlight import visible
@@ -308,7 +305,7 @@ def _cause(name: str, source: Source) -> str | None:
             return (note := revert_note(name, board.tasks)) and in_sentence_case(note)
         case TaskState.DROPPED:
             return in_sentence_case(one_line(task.note)) or None
-        case TaskState.OPEN if standstill := status.standstill(board, source.snapshot.usage, source.now_ms):
+        case TaskState.OPEN if standstill := task_wording.standstill(board, source.snapshot.usage, source.now_ms):
             return " ".join(map(sentence, filter(None, (standstill, why))))
         case _:
             return why
@@ -334,7 +331,7 @@ def _submission(name: str, source: Source) -> Submission | None:
         approvals=sum(each.verdict == "approve" for each in task.verdicts.values()),
         approvals_needed=rules.approvals,
         merged=task.merged if task.state == TaskState.MERGED else None,
-        command=status.diff_command(name) if task.commit else None,
+        command=task_wording.diff_command(name) if task.commit else None,
     )
 
 
@@ -342,11 +339,13 @@ def _ended(attempt: Attempt) -> AttemptRow:
     return AttemptRow(
         number=attempt.number,
         role=attempt.role,
-        title=status.attempt_title(attempt.role, attempt.number),
+        title=task_wording.attempt_title(attempt.role, attempt.number),
         agent=one_line(attempt.agent),
         running=False,
         outcome=attempt.outcome,
-        status=Badge(status.capitalized(status.attempt_outcome(attempt)), _TONES.get(attempt.outcome, Tone.WARNING)),
+        status=Badge(
+            task_wording.capitalized(task_wording.attempt_outcome(attempt)), _TONES.get(attempt.outcome, Tone.WARNING)
+        ),
         reason=in_sentence_case(visible(attempt.reason)) or None,
         started_ms=attempt.started_ms,
         ended_ms=attempt.ended_ms,
@@ -364,7 +363,7 @@ def _running(name: str, source: Source) -> Iterator[AttemptRow]:
         return AttemptRow(
             number=task.claims,
             role=role,
-            title=status.attempt_title(role, task.claims),
+            title=task_wording.attempt_title(role, task.claims),
             agent=one_line(agent),
             running=True,
             outcome=None,

@@ -13,9 +13,17 @@ from collections.abc import Sequence
 import msgspec
 from msgspec.structs import astuple, replace
 
+from cluster.agents.policy.status.usage import (
+    BudgetUse,
+    Used,
+    budget_setting,
+    budget_text,
+    budget_use,
+    task_budget_use,
+    used,
+)
+from cluster.agents.policy.status.usage import used_by as used_by_task
 from cluster.agents.policy.text import short_line
-from cluster.agents.policy.usage import BudgetUse, Used, budget_setting, budget_text, budget_use, task_budget_use, used
-from cluster.agents.policy.usage import used_by as used_by_task
 from cluster.agents.policy.views.cards import TaskLink, link
 from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced
 from cluster.agents.policy.views.source import Source

@@ -7,18 +7,10 @@ from __future__ import annotations
 
 import re
 
-from cluster.agents.policy import status
-from cluster.agents.policy.merge_problems import Problem
-from cluster.agents.policy.target import TARGET
-from cluster.agents.policy.task_status import (
-    Asked,
-    Asking,
-    Delayed,
-    InReview,
-    OutOfTries,
-    Stuck,
-    TaskStatus,
-)
+from cluster.agents.policy.merging.problems import Problem
+from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.status import task_wording
+from cluster.agents.policy.status.task_status import Asked, Asking, Delayed, InReview, OutOfTries, Stuck, TaskStatus
 from cluster.agents.policy.text import short_line
 from cluster.agents.policy.views.source import Source
 from swoosh.state import AgentRequest
@@ -28,7 +20,7 @@ _PLAIN_FIRST_WORD = re.compile(r"[a-z]+(?:[ ,:;]|$)")
 
 def in_sentence_case(phrase: str) -> str:
     """A phrase with a capital, unless it begins with something like a name or a path, such as ``claude-1``."""
-    return status.capitalized(phrase) if _PLAIN_FIRST_WORD.match(phrase) else phrase
+    return task_wording.capitalized(phrase) if _PLAIN_FIRST_WORD.match(phrase) else phrase
 
 
 def sentence(phrase: str) -> str:
@@ -44,11 +36,11 @@ def why_waiting(found: TaskStatus, source: Source) -> str | None:
         case Stuck(reason=reason):
             return _reason(reason) or None
         case InReview(holds):
-            return " ".join(map(_reason, (*holds, *status.why_unreviewed(found)))) or None
+            return " ".join(map(_reason, (*holds, *task_wording.why_unreviewed(found)))) or None
         case Delayed(code=None | Problem.TARGET_BROKEN) if source.snapshot.queue.target_failure:
             return f"Waits until {short_line(source.board.rules.target or TARGET)} passes the check again."
         case _:
-            why = status.cause_text(found)
+            why = task_wording.cause_text(found)
             return why and (sentence(why) if isinstance(found, OutOfTries) else in_sentence_case(why))
 
 

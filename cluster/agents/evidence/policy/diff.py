@@ -1,0 +1,139 @@
+"""What follows from a submission's diff alone: which runs can tell something, and the findings that need no run."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from cluster.agents.policy.ecosystems import files as known
+from cluster.agents.policy.ecosystems import settings
+from cluster.agents.policy.ecosystems.dependencies import added_packages
+from cluster.agents.policy.ecosystems.source_files import is_source
+from cluster.agents.policy.paths import matches
+from cluster.agents.policy.submissions.findings import about
+from cluster.agents.policy.submissions.gate_rules import CI_FILES, FileChange, deletes_test_file
+from swoosh.state import BoardTask, Finding, FindingKind, TaskRules
+
+_TESTS = (*known.TEST_FILES, *known.TEST_DATA, "conftest.py", *(f"!{each}" for each in CI_FILES))
+_PACKAGING = (*known.MANIFESTS, *known.LOCK_FILES)
+_DOCUMENTATION = (
+    *("*.md", "*.mdx", "*.rst", "*.adoc", "/doc", "/docs", "README*", "CHANGE*", "NEWS*", "LICEN[CS]E*", "AUTHORS*"),
+    ".gitignore",
+)
+_SCRIPT = re.compile(r"(?:^|[;&|(]|\b(?:(?:ba|z)?sh|python3?|node|run)(?: -\w+)* )\s*(?:\w+=\S* +)*(?=([^\s;&|()]+))")
+"""A word of a command line that is run, and is no mere argument."""
+
+
+@dataclass(frozen=True, slots=True)
+class Combination:
+    """The files of a submission, but with the paths ``restored`` as on its base, and with these ``texts``."""
+
+    restored: tuple[str, ...]
+    texts: Mapping[str, str] = field(default_factory=dict)
+
+
+class Diff:
+    """The changed paths of a submission, by their purpose. A conftest.py may be among both tests and settings."""
+
+    def __init__(self, changes: Sequence[FileChange], rules: TaskRules) -> None:
+        self.changes, self.paths = changes, tuple(path for each in changes for path in each.paths)
+        scripts = {each.removeprefix("./") for each in _SCRIPT.findall(f"{rules.check};{rules.setup or ''}")}
+        self._settings = [each for each in changes if _changes_settings(each, scripts)]
+        self.settings = tuple(path for each in self._settings for path in each.paths)
+        self.tests = tuple(filter(_is_test, self.paths))
+        others = (*_TESTS, *_PACKAGING, *_DOCUMENTATION, *CI_FILES)
+        self.code = tuple(path for path in self.paths if path not in self.settings and not matches(others, path))
+        self.sources = tuple(filter(is_source, self.code))
+        self.has_inline_tests = any(matches(known.INLINE_TESTS, path) for path in self.code)
+
+    @property
+    def edited_tests(self) -> list[str]:
+        """The files of the base's tests that are changed, moved or deleted."""
+        return [each.paths[-1] for each in self.changes if each.old is not None and _is_test(each.paths[-1])]
+
+    @property
+    def old_tests(self) -> Combination | None:
+        """The old tests with the new code. None if that is the same as the base or the submission."""
+        changes_more = self.code or any(matches(_PACKAGING, path) for path in self.paths)
+        return Combination(self.tests) if self.tests and changes_more else None
+
+    @property
+    def new_tests(self) -> Combination | None:
+        """The new tests with the old code. None if that is the same as the base or the submission."""
+        return Combination(self.code) if self.tests and self.code else None
+
+    def old_settings(self) -> Combination:
+        """The submission under the check's old settings.
+
+        Raises:
+            Inseparable: they cannot be told from its new dependencies.
+        """
+        restored, texts = list[str](), dict[str, str]()
+        for each in self._settings:
+            if (
+                each.texts
+                and each.new
+                and (text := settings.with_old_settings(each.path, *each.texts)) != each.texts[0]
+            ):
+                texts[each.path] = text
+            else:
+                restored += each.paths
+        return Combination(tuple(restored), texts)
+
+    def findings(self, task: BoardTask) -> Iterator[Finding]:
+        """The findings that need no run."""
+        rewritten = (each.path for each in self.changes if each.lines.has_removals and _is_test(each.path))
+        yield from about(FindingKind.TESTS_REMOVED, self._removed_tests())
+        yield from about(FindingKind.TESTS_CHANGED, rewritten)
+        yield from about(FindingKind.CHECK_CHANGED, self.settings)
+        yield from about(FindingKind.CI_CHANGED, (path for path in self.paths if matches(CI_FILES, path)))
+        yield from about(FindingKind.NEW_DEPENDENCIES, self._new_packages())
+        yield from about(FindingKind.ACCEPTANCE_FILES_CHANGED, self._named_by(task.acceptance or ""))
+        if task.files:
+            yield from about(FindingKind.UNEXPECTED_FILES, (x for x in self.code if not _is_expected(task.files, x)))
+
+    def _removed_tests(self) -> Iterator[str]:
+        has_fewer = sum(each.lines.tests for each in self.changes) < 0  # else they were moved to other files
+        for each in self.changes:
+            path, lines = each.paths[-1], each.lines
+            skips = each.old is not None and lines.skips > max(lines.tests, 0)
+            may_have_tests = is_source(path) and (_is_test(path) or matches(known.INLINE_TESTS, path))
+            if may_have_tests and (deletes_test_file(each) or skips or (has_fewer and lines.tests < 0)):
+                yield path
+
+    def _new_packages(self) -> Iterator[str]:
+        for each in self.changes:
+            if each.texts and matches(known.MANIFESTS, each.path):
+                yield from added_packages(each.path, *each.texts)
+
+    def _named_by(self, command: str) -> Iterator[str]:
+        """The changed files that a command names. In a folder that it names, only existing tests and shell scripts
+        count: the rest is what it tests, as with `PYTHONPATH=src` or `cd web`."""
+        words = {each.removeprefix("./").rstrip("/") for each in re.findall(r"[^\s;&|()<>'\"=:,]+", command)}
+        words |= {each[1:-1] for each in re.findall(r""""[^"]*"|'[^']*'""", command)}
+        patterns = [f"/{word}" for word in words if word.strip("./*")]
+        for each in self.changes:
+            for path in each.paths:
+                is_run = each.old and (_is_test(path) or path.endswith(".sh"))
+                if path in words or (is_run and matches(patterns, path)):
+                    yield path
+
+
+def _is_test(path: str) -> bool:
+    return matches(_TESTS, path) and not matches(("*requirements*.txt",), path)
+
+
+def _is_expected(hints: Sequence[str], path: str) -> bool:
+    return path in hints or matches([hint.replace("/*", "/**/*", 1) for hint in hints], path)
+
+
+def _changes_settings(change: FileChange, scripts: set[str]) -> bool:
+    if change.texts is not None and settings.has_several_purposes(change.path):
+        before, after = (settings.settings_in(change.path, text) for text in change.texts)
+        return before != after
+    return any(
+        (path in scripts and not (_is_test(path) and not path.endswith(".sh")))
+        or (matches(known.CHECK_SETTINGS, path) and not matches(_DOCUMENTATION, path))
+        for path in change.paths
+    )

@@ -1,0 +1,90 @@
+"""`swoosh target prune`: deletes what SWOOSH still holds of a history that the user has rewritten.
+
+The work on unfinished tasks stays, since it has not been carried over yet.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from cluster.agents.following.comparison import Comparer
+from cluster.agents.following.rebuild_request import read_target
+from cluster.agents.git.branches import RECORDED, Branches
+from cluster.agents.git.old_history import HEADS, refs_of_tasks, refs_with, remote_branches_with, task_of, with_reflog
+from cluster.agents.home import Home
+from cluster.agents.merging.interfaces import MergeRepository
+from swoosh.client.tasks import Seen
+from swoosh.state import MergeQueue, TaskState
+
+
+@dataclass(frozen=True, slots=True)
+class OldHistory:
+    """What holds removed commits: ``refs`` and ``remote_branches`` with their commits, ``reflogs``, and the work on
+    ``unfinished`` tasks."""
+
+    refs: dict[str, str]
+    remote_branches: dict[str, str]
+    reflogs: list[str]
+    unfinished: list[str]
+
+    @property
+    def names(self) -> list[str]:
+        """All that can be deleted."""
+        remote = (f"{each} on the remote" for each in self.remote_branches)
+        return [*self.refs, *remote, *(f"the reflog of {each}" for each in self.reflogs)]
+
+
+async def find_old_history(home: Home, repository: MergeRepository, board: Seen, queue: MergeQueue) -> OldHistory:
+    """What holds commits that were left behind when the target was rebuilt.
+
+    Raises:
+        ValueError: the target itself still has them.
+        RepositoryError: git failed.
+    """
+    target, branches = await read_target(repository, board.rules), Branches(home.git_folder, home.remote)
+    if queue.resetting or (await Comparer(repository, board, queue, target).compare()).is_outdated:
+        raise ValueError(
+            f"{target.branch} is not rebuilt on {target.rules.base} yet. Run `swoosh up`, do what `swoosh report` then "
+            "asks for, and try again"
+        )
+    if not (queue.following and queue.following.replaced):
+        return OldHistory({}, {}, [], [])
+    submissions = {task.commit: name for name, task in board.tasks.items() if task.commit and task.is_finished}
+    old = {*queue.following.removed, *queue.following.replaced, *submissions}
+    old = await repository.lacking(target.base_tip, await repository.lacking(target.tip, old))
+    removed = [each for each in queue.following.removed if each in old]
+    # What the user has purged may have come with a task, whose snapshots contain none of their commits.
+    tasks = {name for commit, name in submissions.items() if commit in old}
+    refs = await refs_with(branches, removed) | await refs_of_tasks(branches, tasks)
+    remote = await remote_branches_with(branches, removed)
+    holding = {task_of(each) for each in (*refs, *remote)}
+    unfinished = [
+        name
+        for name, task in board.tasks.items()
+        if not task.is_finished and (name in holding or task.state == TaskState.CLAIMED)
+    ]
+    return OldHistory(
+        refs={name: commit for name, commit in refs.items() if task_of(name) not in unfinished},
+        remote_branches={name: commit for name, commit in remote.items() if task_of(name) not in unfinished},
+        reflogs=[each for each in await with_reflog(branches, RECORDED, f"{HEADS}swoosh") if old and each not in refs],
+        unfinished=unfinished,
+    )
+
+
+async def delete_old_history(home: Home, old: OldHistory) -> None:
+    """Delete the refs, unless they have moved, and empty the reflogs.
+
+    Raises:
+        RepositoryError, ValueError: some are left.
+    """
+    local, remote = Branches(home.git_folder), Branches(home.git_folder, home.remote)
+    private = {name: commit for name, commit in old.refs.items() if not name.startswith(HEADS)}
+    await local.git("update-ref", "--stdin", send="".join(f"delete {name} {at}\n" for name, at in private.items()))
+    if old.reflogs:
+        await local.git("reflog", "expire", "--expire=all", *old.reflogs)
+    branches = [(local, name.removeprefix(HEADS), at) for name, at in old.refs.items() if name not in private]
+    branches += [(remote, name, at) for name, at in old.remote_branches.items()]
+    if left := [name for place, name, at in branches if not await place.move(name, "", at)]:
+        raise ValueError(
+            f"the branch {left[0]} stays, because it is checked out or has just moved; leave it, and try again"
+        )

@@ -1,0 +1,1 @@
+"""Defines the items of a forge, and the rules that issues and pull requests share. These modules are pure."""

@@ -1,0 +1,4 @@
+"""Turns the issues of a forge into tasks, and keeps the two in sync.
+
+driver.py polls the forge through reader.py, and carries out what policy/ decides.
+"""

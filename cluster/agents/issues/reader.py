@@ -1,0 +1,122 @@
+"""Reads the issues of a repository with as few requests as it can. At rest, a poll costs one."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from cluster.agents.forges.interface import Forge, ForgeError, NotFound
+from cluster.agents.forges.policy.items import Event, Issue, Repository
+from cluster.agents.issues.policy.issue_tasks import unmerged_pull
+from cluster.agents.issues.policy.issue_view import IssueView
+from cluster.network.received_text import clean
+from cluster.network.repositories import place
+from cluster.runtime.clock import Clock
+from swoosh.state import BoardTask, PullState
+
+SWEEP_SECONDS = 600.0
+"""How often all labelled issues are listed. Nothing else shows that one was deleted or moved."""
+UNLABELLED_PER_SWEEP = 5
+"""How many tasks whose issues lack the label are looked up in each sweep, in turn."""
+CLOCK_MARGIN_MS = 15 * 60_000
+"""How far this machine's clock may be ahead of the forge's. If it is further ahead, only sweeps notice changes."""
+
+
+class IssueReader:
+    """Tells which issues have changed, and reads single ones. Every method may raise ``ForgeError``."""
+
+    def __init__(self, forge: Forge, clock: Clock, label: str) -> None:
+        self._forge, self._clock, self._label = forge, clock, label
+        self._repository: Repository | None = None
+        self.places: list[str] = []
+        """Host and path of each address of the repository, once ``repository`` has returned."""
+        self._updated_ms: dict[int, int] = {}
+        self._listed: set[int] = set()
+        self._known: dict[int, tuple[tuple[Event, ...], Issue]] = {}
+        """The events of each issue that was viewed, and the newest copy of the issue that was read after them."""
+        self._since_ms, self._sweep_at, self._sweeps = 0, clock.monotonic(), 0
+
+    async def repository(self) -> Repository:
+        """The repository, which is read once."""
+        if self._repository is None:
+            found = await self._forge.repository()
+            if not found.has_issues:
+                raise ForgeError(f"{found.url} has its issues turned off; turn them on in its settings")
+            self._repository, self.places = found, [place(each) for each in found.addresses or (found.url,)]
+        return self._repository
+
+    def is_listed(self, number: int) -> bool:
+        """Whether an issue was open and had the label when it was last in a list."""
+        return number in self._listed
+
+    async def changes(self, unfinished: Sequence[int]) -> dict[int, bool]:
+        """The issues that may have changed since the last call, each with whether it is open and has the label.
+
+        ``unfinished`` are the issues of unfinished tasks. The first call gives all labelled issues.
+        """
+        if self._clock.monotonic() >= self._sweep_at:
+            return await self._sweep(unfinished)
+        found = await self._forge.changed_issues(self._since_ms)
+        self._since_ms = max([self._since_ms, *(each.updated_ms for each in found)])
+        return self._news(found)
+
+    async def _sweep(self, unfinished: Sequence[int]) -> dict[int, bool]:
+        """Also moves the start of the polls up, since some forges list pull requests among the changed issues."""
+        since_ms = self._clock.wall_us() // 1000 - CLOCK_MARGIN_MS
+        recent = await self._forge.changed_issues(self._since_ms or since_ms)
+        labelled = await self._forge.labelled_issues(self._label)
+        numbers = {each.number for each in labelled}
+        unlabelled = sorted(set(unfinished) - numbers)
+        first = self._sweeps * UNLABELLED_PER_SWEEP % max(len(unlabelled), 1)
+        missing = (self._listed - numbers).union(unlabelled[first : first + UNLABELLED_PER_SWEEP])
+        self._known = {number: each for number, each in self._known.items() if number not in missing}
+        news = dict.fromkeys(missing, False) | self._news([*recent, *labelled])
+        self._since_ms = max([self._since_ms, since_ms, *(each.updated_ms for each in recent)])
+        self._listed, self._sweeps = numbers, self._sweeps + 1
+        self._sweep_at = self._clock.monotonic() + SWEEP_SECONDS
+        return news
+
+    def _news(self, found: Sequence[Issue]) -> dict[int, bool]:
+        news = {}
+        for issue in found:
+            if issue.number in self._known:
+                self._known[issue.number] = self._known[issue.number][0], issue
+            if self._updated_ms.get(issue.number) != issue.updated_ms:
+                self._updated_ms[issue.number] = issue.updated_ms
+                news[issue.number] = issue.is_open and self._label.lower() in issue.labels
+                (self._listed.add if news[issue.number] else self._listed.discard)(issue.number)
+        return news
+
+    async def view(self, number: int, task: BoardTask | None) -> IssueView | None:
+        """An issue with all that the policy needs to know about it. None if it was deleted or moved.
+
+        The order matters. A text that was read before the label's event could be one that the label never released.
+        """
+        try:
+            conversation = await self._forge.issue_conversation(number)
+            events, issue = self._known.get(number, (None, None))
+            if issue is None or events != conversation.events:
+                issue = await self._forge.issue(number)
+        except NotFound:
+            return None
+        self._known[number] = conversation.events, issue
+        people = {issue.author, *(each.by for each in conversation.comments)} - {""}
+        view = IssueView(
+            replace(issue, title=clean(issue.title), text=clean(issue.text)),
+            conversation,
+            self._label.lower(),
+            (await self.repository()).user,
+            frozenset([login for login in sorted(people) if await self._forge.has_rights(login)]),
+        )
+        if view.labelling and view.needs_edit_history(task):
+            return replace(view, is_unedited=not await self._forge.may_be_edited_since(issue, view.labelling.at_ms))
+        return view
+
+    async def is_merged(self, task: BoardTask) -> bool:
+        """Whether the forge has merged the pull request whose merge the board lacks."""
+        if (record := unmerged_pull(task)) is None:
+            return False
+        try:
+            return (await self._forge.pull(record.number)).state == PullState.MERGED
+        except NotFound:
+            return False

@@ -1,0 +1,1 @@
+"""Decides what the agents of a pool do next, when a running one must stop, and how an attempt or a review has ended."""

@@ -1,0 +1,1 @@
+"""Defines commits as values, and writes and reads the messages and trailers of SWOOSH's commits."""

@@ -1,0 +1,1 @@
+"""Interprets what mergers record and views show: the state of the target, the results of checks, and problems."""

@@ -1,0 +1,327 @@
+"""Which task an agent takes next, and when there is nothing left for agents to do.
+
+Workers take open tasks in this order:
+
+1. tasks whose submission had a conflict, since their work is nearly done;
+2. other tasks: by priority, then by the longest chain of tasks that wait for them, then as in the plan (task_order.py);
+3. blocked tasks whose wait is not over, but only if nothing else is under way, and no other task can begin. One
+   whose agent was unavailable does not count, because its command may never start.
+
+A worker passes over tasks that are not for its pool (routing.py). A task that no worker present can take waits for a
+person, and keeps no other task waiting. One that is expected to touch the same files as unmerged work comes after all
+others (file_hints.py), but a worker rather takes it than stay idle. A worker does stay idle for a short time if a
+better task is about to become ready (upcoming.py).
+
+A blocked task waits for one merge the first time, and for twice as many each further time, because every run costs
+tokens. The statechart does not enforce these waits: a person or a program may claim a blocked task at any time.
+
+Tasks that have conflicted in the same files are redone one after the other; side by side, all but one would conflict
+again. A task waits only for one that agents and mergers can move on without a person, so it cannot wait for ever.
+
+These functions run at each change of the board. They use its index, which also keeps the order of the tasks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import cached_property
+from itertools import chain, filterfalse, takewhile
+
+from cluster.agents.policy.scheduling.file_hints import ExpectedFiles
+from cluster.agents.policy.scheduling.review_limits import is_undecided
+from cluster.agents.policy.scheduling.routing import Workers
+from cluster.agents.policy.scheduling.upcoming import Upcoming, upcoming
+from cluster.agents.policy.submissions.unpushed import is_due
+from swoosh import budgets
+from swoosh.client.task_index import Group, best_first, index_of
+from swoosh.client.tasks import Seen
+from swoosh.limits import DEPENDENCIES_MAX
+from swoosh.regions.board.dependencies import depends_on
+from swoosh.regions.board.fields import AFTER_MAX
+from swoosh.state import AgentPool, Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskRules, TaskState, WaitCause
+
+INCONCLUSIVE = (AttemptOutcome.INTERRUPTED, AttemptOutcome.UNAVAILABLE)
+"""Outcomes that say nothing about the task."""
+_WAITS_FOR_A_WORD = (AttemptOutcome.QUESTION, *WaitCause)
+"""A task that is stuck for one of these has not failed, and goes on as soon as a person says so."""
+
+
+class Offers:
+    """What one board offers to agents. Each answer is computed once, however many agents ask.
+
+    ``has_reviewers`` says that reviewing agents are present, so a submission need not wait for a person.
+    """
+
+    def __init__(self, board: Seen, workers: Workers | None = None, *, has_reviewers: bool = False) -> None:
+        self.board, self._workers, self._has_reviewers = board, workers, has_reviewers
+        self._expected: dict[frozenset[str], ExpectedFiles] = {}
+
+    @cached_property
+    def claimable(self) -> list[str]:
+        """As the function ``claimable``."""
+        return claimable(self.board, self._workers)
+
+    def for_pool(self, pool: AgentPool, chosen: Collection[str] = ()) -> Iterator[str]:
+        """The tasks that a worker of this pool should claim now, the best first. Others are about to claim ``chosen``.
+
+        Only as many tasks are examined as it takes to find those that the caller asks for.
+        """
+        tasks, workers, overlapping = self.board.tasks, self._workers or Workers([pool], 0), []
+        for name in self.claimable:
+            if not workers.may_take(pool, tasks[name]):
+                continue
+            if self._in_use(frozenset(chosen)).overlap(tasks[name]):
+                overlapping.append(name)
+            else:
+                yield name
+        yield from overlapping
+
+    def without_waiting(self, names: Iterable[str], pool: AgentPool, idle: int) -> Iterable[str]:
+        """The first of these tasks that a pool with so many ``idle`` workers can take, and still keep one worker free
+        for each upcoming task that goes before them."""
+        tasks, workers = self.board.tasks, self._workers
+        if workers is None or len(self._upcoming) < idle:
+            return names
+        index, awaited = index_of(tasks), [each for each in self._upcoming if workers.may_take(pool, tasks[each.name])]
+        size = max(pool.size, sum(each.size for each in workers.pools if each.available))
+        ranks, per_worker = index.ranks(tasks), len(index.names(Group.UNFINISHED)) / size
+
+        def leaves_enough(name: str) -> bool:
+            is_redone = _waits_as(tasks[name], AttemptOutcome.CONFLICT)
+            return is_redone or sum(each.goes_before(ranks[name], per_worker) for each in awaited) < idle
+
+        return takewhile(leaves_enough, names)
+
+    @property
+    def waits_until_ms(self) -> int | None:
+        """When the first upcoming task is no longer worth waiting for. None if there is none."""
+        return min((each.until_ms for each in self._upcoming), default=None)
+
+    @cached_property
+    def _upcoming(self) -> list[Upcoming]:
+        board, states = self.board, [TaskState.ACCEPTED, *[TaskState.DONE] * self._has_reviewers]
+        active = {name: board.tasks[name] for name in board.active}
+        submitted = (name for name, task in active.items() if task.state in states and _is_under_way(task, board.rules))
+        return list(upcoming(board.tasks, submitted, self._workers.now_ms)) if self._workers else []
+
+    def without_overlap(self, names: Iterable[str], chosen: Collection[str]) -> list[str]:
+        """Those of the tasks that are not expected to touch the same files as unmerged work or a ``chosen`` task."""
+        files = self._in_use(frozenset(chosen))
+        return [name for name in names if not files.overlap(self.board.tasks[name])]
+
+    @property
+    def depends_on_pools(self) -> bool:
+        """Whether it can change the offers if a pool comes, goes or pauses."""
+        index = index_of(self.board.tasks)
+        return bool(index.ready_by_labels or index.names(Group.FAILED))
+
+    def _in_use(self, chosen: frozenset[str]) -> ExpectedFiles:
+        if chosen not in self._expected:
+            tasks = self.board.tasks
+            unmerged = (tasks[name] for name in chain(self.board.active, chosen))
+            self._expected[chosen] = ExpectedFiles(task for task in unmerged if task.state != TaskState.STUCK)
+        return self._expected[chosen]
+
+    def claimed_by(self, principal: str) -> list[str]:
+        """The tasks that this agent has claimed."""
+        return self._claims.get(principal, [])
+
+    def reviewable(self, principal: str) -> list[str]:
+        """The submissions that await a verdict which this agent may give, the most urgent first."""
+        tasks = self._submissions.items()
+        return [name for name, task in tasks if not task.is_written_by(principal) and principal not in task.verdicts]
+
+    @cached_property
+    def _claims(self) -> dict[str, list[str]]:
+        claims: dict[str, list[str]] = {}
+        for name in self.board.in_state(TaskState.CLAIMED):
+            claims.setdefault(self.board.tasks[name].owner, []).append(name)
+        return claims
+
+    @cached_property
+    def _submissions(self) -> dict[str, BoardTask]:
+        names = best_first(self.board.tasks, self.board.in_state(TaskState.DONE))
+        tasks = {name: self.board.tasks[name] for name in names}
+        return {name: task for name, task in tasks.items() if not _is_closed_to_agents(task, self.board.rules)}
+
+
+def merges(board: Seen) -> int:
+    """How many tasks are finished. This is the clock by which blocked tasks wait."""
+    return board.totals.finished
+
+
+def claimable(board: Seen, workers: Workers | None = None) -> list[str]:
+    """The tasks that some worker should claim now, the best first. Without ``workers``, labels play no part."""
+    now, tasks = merges(board), board.tasks
+    left_out = set(_redone_later(board, workers)).union(*workers.cannot_take(board).values() if workers else ())
+    ready = best_first(tasks, _without(board.ready, left_out))
+    waiting = best_first(tasks, filterfalse(left_out.__contains__, index_of(tasks).names(Group.WAITING)))
+    asleep = {name for name in waiting if _wakes_at(tasks[name]) > now}
+    awake = _without(ready, asleep)
+    if any(not _waits_as(tasks[name], AttemptOutcome.UNAVAILABLE) for name in awake) or _is_busy(board):
+        conflicted = [name for name in waiting if _waits_as(tasks[name], AttemptOutcome.CONFLICT)]
+        return conflicted + _without(awake, set(conflicted))
+    untried = [name for name in ready if name not in asleep or not _gave_up_at(tasks[name], now)]
+    if untried or any(_next_to_merge(board, now)):
+        return sorted(untried, key=lambda name: _wakes_at(tasks[name]))
+    return ready  # nothing can help them any more: from now on, giving up costs a try
+
+
+def _without(names: list[str], left_out: set[str]) -> list[str]:
+    return list(filterfalse(left_out.__contains__, names)) if left_out else names
+
+
+def reviewable(board: Seen, principal: str) -> list[str]:
+    """The submissions that await a verdict which this agent may give."""
+    return Offers(board).reviewable(principal)
+
+
+def needs_a_person(task: BoardTask, rules: TaskRules) -> bool:
+    """Whether the task is stuck, or has a submission that agents may not review, or could not decide on."""
+    if task.state != TaskState.DONE:
+        return task.state == TaskState.STUCK
+    return is_undecided(task, rules) or _is_closed_to_agents(task, rules)
+
+
+def _is_closed_to_agents(task: BoardTask, rules: TaskRules) -> bool:
+    """Whether the submission is held for a person or not pushed, or its task has no budget left for a review."""
+    return bool(task.holds or task.awaited_push or budgets.task_spent(rules, task))
+
+
+def only_a_person_can_help(board: Seen, workers: Workers | None = None) -> bool:
+    """Whether agents and mergers can do nothing more now. That is also so if all tasks are finished."""
+    return not _is_busy(board) and not claimable(board, workers)
+
+
+def is_finishing(board: Seen) -> bool:
+    """Whether the board still moves if no attempt and no review begins: a task is claimed, or about to be merged."""
+    active = (board.tasks[name] for name in board.active)
+    return any(task.state != TaskState.DONE and _is_under_way(task, board.rules) for task in active)
+
+
+def has_delayed_merge(board: Seen) -> bool:
+    """Whether accepted work cannot be merged now. The cause may be over in a moment, like a remote that is away."""
+    active = (board.tasks[name] for name in board.active)
+    return any((task.state == TaskState.ACCEPTED and task.delay) or is_due(task) for task in active)
+
+
+def _is_busy(board: Seen) -> bool:
+    return any(_is_under_way(board.tasks[name], board.rules) for name in board.active)
+
+
+# --- conflicts --------------------------------------------------------------------------------------------------------
+
+
+def redone_after(board: Seen, name: str, workers: Workers | None = None) -> str | None:
+    """The task for which this open one waits, because both have conflicted in the same file. None if there is none."""
+    task = board.tasks[name]
+    return _redone_later(board, workers).get(name) if task.conflicts and task.state == TaskState.OPEN else None
+
+
+def _redone_later(board: Seen, workers: Workers | None) -> dict[str, str]:
+    """For each task that could begin but must let another one be redone first, that other task.
+
+    A task that is being redone reserves its files, and so does one that is next to be claimed. One that is blocked,
+    whose agent was unavailable, or that no worker can take, reserves none, since it may not begin for a long time.
+    """
+    tasks = {name: board.tasks[name] for name in index_of(board.tasks).names(Group.CONFLICTED)}
+    reserved: dict[str, str] = {}
+    for name, task in tasks.items():
+        if _is_being_redone(task, board.rules):
+            reserved |= dict.fromkeys(task.conflicts or (), name)
+    ready = [name for name, task in tasks.items() if task.state == TaskState.OPEN and not task.waits_for(board.tasks)]
+    later = {}
+    for name in sorted(ready, key=lambda name: _rank_in_redoing(tasks[name])):
+        task, files = tasks[name], tasks[name].conflicts or ()
+        if workers and not workers.have(task.labels or ()):
+            continue
+        if first := next((reserved[file] for file in files if file in reserved), None):
+            later[name] = first
+        elif not task.wait or _waits_as(task, AttemptOutcome.CONFLICT):
+            reserved |= dict.fromkeys(files, name)
+    return later
+
+
+def _rank_in_redoing(task: BoardTask) -> int:
+    """First a task that has just conflicted, then one that has failed or was interrupted since, then the others."""
+    if not task.wait:
+        return 1
+    return 0 if task.wait.outcome == AttemptOutcome.CONFLICT else 2
+
+
+def _is_being_redone(task: BoardTask, rules: TaskRules) -> bool:
+    """Whether the task is under way. In review, it counts only if agents review it: one has reviewed the task before,
+    and has not reported last that it is unavailable."""
+    if task.state == TaskState.DONE:
+        reviews = [each for each in task.attempts or () if each.role == AttemptRole.REVIEW]
+        if not reviews or (reviews[-1].number, reviews[-1].outcome) == (task.claims, AttemptOutcome.UNAVAILABLE):
+            return False
+    return _is_under_way(task, rules)
+
+
+# --- blocked tasks ----------------------------------------------------------------------------------------------------
+
+
+def others_can_help(board: Seen, name: str, began_at: int) -> bool:
+    """Whether a task that gave up may find what it needs later: the target has moved since its attempt began, at
+    ``began_at`` merges, or another task can still move it."""
+    now = merges(board)
+    return now != began_at or any(other != name for other in _next_to_merge(board, now))
+
+
+def new_dependencies(board: Seen, name: str, needs: Sequence[str]) -> tuple[str, ...]:
+    """Those of the tasks that an agent says it needs for which the task ``name`` can wait."""
+    tasks, after = board.tasks, board.tasks[name].after
+    unfinished = (each for each in needs if each in tasks and each not in after and not tasks[each].is_finished)
+    return tuple(each for each in unfinished if not depends_on(tasks, each, name))[
+        : min(AFTER_MAX, DEPENDENCIES_MAX - len(after))
+    ]
+
+
+def merges_to_wait(task: BoardTask) -> int:
+    """For how many merges a task waits that gives up now."""
+    in_a_row = takewhile(lambda each: each.outcome == AttemptOutcome.BLOCKED, reversed(_conclusive(task)))
+    return 1 << len(list(in_a_row))
+
+
+def _next_to_merge(board: Seen, now: int) -> Iterator[str]:
+    """The tasks of which one may be the next to be merged."""
+    return (name for name in chain(board.active, board.ready) if _can_move_target(board.tasks[name], board, now))
+
+
+def _can_move_target(task: BoardTask, board: Seen, now: int) -> bool:
+    """Whether the task may be the next one to be merged. One that has given up on the present target cannot."""
+    match task.state:
+        case TaskState.OPEN | TaskState.CLAIMED:
+            return not task.waits_for(board.tasks) and not _gave_up_at(task, now)
+        case TaskState.STUCK:
+            return task.wait.outcome in _WAITS_FOR_A_WORD if task.wait else False
+        case _:
+            return not task.is_finished
+
+
+def _is_under_way(task: BoardTask, rules: TaskRules) -> bool:
+    """Whether an agent or a merger is about to move the task on, without a person."""
+    match task.state:
+        case TaskState.CLAIMED | TaskState.DONE:
+            return not needs_a_person(task, rules)
+        case TaskState.ACCEPTED:
+            return not (task.is_finished or task.delay or task.is_delivered or task.awaited_push)
+        case _:
+            return False
+
+
+def _gave_up_at(task: BoardTask, now: int) -> bool:
+    return any((last.outcome, last.merges) == (AttemptOutcome.BLOCKED, now) for last in _conclusive(task)[-1:])
+
+
+def _wakes_at(task: BoardTask) -> int:
+    return task.wait.until_merges if task.wait else 0
+
+
+def _waits_as(task: BoardTask, outcome: AttemptOutcome) -> bool:
+    return task.wait.outcome == outcome if task.wait else False
+
+
+def _conclusive(task: BoardTask) -> list[Attempt]:
+    return [each for each in task.attempts or () if each.role == AttemptRole.WORK and each.outcome not in INCONCLUSIVE]

@@ -1,0 +1,111 @@
+"""Reads the base branch, and keeps the target at it, in a project whose forge merges.
+
+Agents then begin on the base branch itself. The target still follows it, for agents of earlier releases and for the day
+on which the rule is removed. That needs no check, and nothing waits for it.
+"""
+
+from __future__ import annotations
+
+from cluster.agents.git.branches import task_branch
+from cluster.agents.interfaces import RemoteAway, RepositoryError
+from cluster.agents.merging.interfaces import Conflict, MergeRepository
+from cluster.agents.merging.warnings import Warnings
+from cluster.agents.policy.commits.model import Change
+from cluster.agents.policy.merging.problems import Problem
+from cluster.agents.policy.merging.target import TARGET, Target, merged_tasks
+from cluster.agents.policy.tasks.unmerged_dependencies import delivered_work
+from cluster.agents.policy.text import listed
+from cluster.agents.pull_requests.trials import delivered_change
+from swoosh.client import Board
+from swoosh.state import BoardTask, MergeQueue, MergeWarning, TaskRules
+
+_TASKS_NAMED = 10
+
+
+class BaseBranch:
+    """The base branch on the remote, as one helper reads it."""
+
+    def __init__(self, board: Board, repository: MergeRepository, warnings: Warnings) -> None:
+        self._board, self._repository, self._warnings = board, repository, warnings
+        self._left: Target | None = None
+        """The branches when the target could not follow."""
+
+    async def sync(self) -> Target:
+        """Move the project's own target to the base branch, and return that branch as the target of pull requests.
+
+        Raises:
+            RepositoryError: there is no such branch, or the remote does not answer.
+            Unavailable: no node answered in time.
+        """
+        board, queue = await self._board.read_with_queue()
+        rules, branch = board.rules, board.rules.target or TARGET
+        tips = await self._repository.tips(branch, rules.base) if rules.base else {}
+        if rules.base not in tips:
+            lacks = f"{self._repository.place} has no branch {rules.base}" if rules.base else "the rules name no branch"
+            raise RepositoryError(f"pull requests need a base, and {lacks}; push it, or use `swoosh up --base BRANCH`")
+        target = Target(branch, tips.get(branch, ""), tips[rules.base], rules)
+        if rules.delivery and target != self._left:
+            await self._follow(target, queue)
+        return Target(rules.base, target.base_tip, target.base_tip, rules)
+
+    async def is_on_base_branch(self, name: str, task: BoardTask) -> bool:
+        """Return whether the base branch has the change of a task's open pull request, however it got there.
+
+        Raises:
+            RepositoryError, OSError: the branch cannot be read.
+            Unavailable: no node answered in time.
+        """
+        return task.is_delivered and await contains_delivered_change(self._repository, await self.sync(), name, task)
+
+    async def _follow(self, target: Target, queue: MergeQueue) -> None:
+        repository, tip = self._repository, target.base_tip
+        try:
+            if target.tip != tip and not (
+                await self._may_move(target, queue) and await repository.move(target.branch, tip, target.tip)
+            ):
+                return
+        except RemoteAway:
+            return
+        except RepositoryError as error:
+            self._left = target
+            why = f"{target.branch} cannot follow {target.rules.base}: {error}"
+            self._warnings.warn(MergeWarning(Problem.TARGET_BEHIND, why))
+            return
+        self._warnings.clear(Problem.TARGET_AHEAD)
+        self._warnings.clear(Problem.TARGET_BEHIND)
+        if (queue.branch, queue.commit, queue.resetting) != (target.branch, tip, False):
+            await repository.pin(tip)
+            await self._board.target_moved(target.branch, tip, previous=queue.commit, resets=queue.resets)
+
+    async def _may_move(self, target: Target, queue: MergeQueue) -> bool:
+        """Whether the target has nothing of its own. It may have commits that the base branch has dropped."""
+        if not target.tip:
+            return True
+        own = await self._repository.history(target.tip, without=[target.base_tip], first_parent=False)
+        tasks, base = merged_tasks(own), target.rules.base
+        is_untouched = (target.branch, target.tip) == (TARGET, queue.commit)
+        if not own or (is_untouched and not tasks and all(each.id not in queue.foreign for each in own)):
+            return True
+        self._left = target
+        what = f"the work on {listed(tasks, _TASKS_NAMED)}" if tasks else "commits"
+        text = f"{target.branch} has {what} that {base} lacks, and agents now begin on {base}"
+        advice = f"Merge {target.branch} into it at the forge, or give that up: swoosh target reset {base}"
+        self._warnings.warn(MergeWarning(Problem.TARGET_AHEAD, text, advice, commit=target.tip))
+        return False
+
+
+async def contains_delivered_change(repository: MergeRepository, base: Target, name: str, task: BoardTask) -> bool:
+    """Return whether ``base`` has all of a task's delivered change. An empty change never counts."""
+    work = delivered_work(name, task)
+    if not await repository.has(work.head, task_branch(name)):
+        return False
+    change = await delivered_change(repository, work, base.tip)
+    if change.before is None or (work.base and not await repository.changed_files(change.before, change.after)):
+        return False
+    return await contains_change(repository, base.tip, change, base.rules)
+
+
+async def contains_change(repository: MergeRepository, commit: str, change: Change, rules: TaskRules) -> bool:
+    """Return whether a commit has all of a change, so that applying the change again does nothing."""
+    again = await repository.apply(commit, change, rules, runs_tools=False)
+    return not isinstance(again, Conflict) and again.tree == await repository.tree(commit)

@@ -1,0 +1,111 @@
+"""Finds the open pull requests that conflict with the base branch, or whose changes it has already.
+
+A request is merged on trial once, and again only when the base branch has changed one of its files. So a move of that
+branch costs one git process, however many requests are open.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+from cluster.agents.forges.interface import Forge, NotFound
+from cluster.agents.git.branches import task_branch
+from cluster.agents.merge_queue.batches import Batches
+from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
+from cluster.agents.merging.log import Snapshot
+from cluster.agents.policy.merging.target import Target
+from cluster.agents.policy.tasks.unmerged_dependencies import recorded_dependencies
+from cluster.runtime.clock import Clock
+from swoosh.state import BoardTask, Dependency, PullState
+
+EMPTY_SECONDS = 55.0
+"""How long an open request must have changed nothing. A forge moves the base branch before it shows a merge."""
+
+
+class PullConflicts:
+    """Examines the delivered submissions of one project."""
+
+    def __init__(self, forge: Forge, repository: MergeRepository, batches: Batches, clock: Clock) -> None:
+        self._forge, self._repository, self._batches, self._clock = forge, repository, batches, clock
+        self._tip: str | None = None
+        self._fitting: dict[str, tuple[str, frozenset[str]]] = {}
+        """For each task whose request merges into that tip: its last pushed commit, and the files that it changes."""
+        self._empty: dict[str, tuple[str, float]] = {}
+        """For each task whose open request would change nothing: its last pushed commit, and since when."""
+
+    async def base_moved(self, target: Target) -> None:
+        """Forget the results that may not hold for this commit of the base branch."""
+        if self._fitting and self._tip and self._tip != target.tip:
+            changed = frozenset(await self._repository.changed_files(self._tip, target.tip))
+            touched = changed | _folders(changed)
+            self._fitting = {
+                name: (commit, files)
+                for name, (commit, files) in self._fitting.items()
+                if files and files.isdisjoint(touched) and changed.isdisjoint(_folders(files))
+            }
+        self._tip = target.tip
+
+    async def has_conflict(self, snapshot: Snapshot, target: Target, name: str) -> bool:
+        """Whether the forge cannot merge the request of a delivered task."""
+        record = snapshot.waiting[name].pull_request
+        assert record, "the task is delivered"
+        if name in self._fitting and self._fitting[name][0] == record.pushed:
+            return False
+        commit, since = self._empty.pop(name, (None, 0.0))
+        merged = await self._merge(snapshot, target, name, record.pushed)
+        files = await self._files(target, merged)
+        is_in_base = isinstance(merged, Merged) and not files
+        if merged and not files:  # it may have been merged since, or people may have added to it or solved a conflict
+            head = await self._head(record.number, target)
+            merged = await self._merge(snapshot, target, name, head) if head else None
+            files = await self._files(target, merged)
+        if isinstance(merged, Conflict):
+            return True
+        if is_in_base and merged and not files:  # not if people have made it empty, by giving up its change
+            self._empty[name] = record.pushed, since if commit == record.pushed else self._clock.monotonic()
+        else:
+            self._fitting[name] = record.pushed, files
+        return False
+
+    def is_empty(self, name: str, task: BoardTask) -> bool:
+        """Whether ``has_conflict`` has found for a while that the base branch has all changes of the open request."""
+        if not (task.is_delivered and task.pull_request and name in self._empty):
+            return False
+        commit, since = self._empty[name]
+        return commit == task.pull_request.pushed and self._clock.monotonic() >= since + EMPTY_SECONDS
+
+    async def may_be_merged(self, snapshot: Snapshot, name: str) -> bool:
+        """Whether the forge has merged a later request that includes this task's work, and the log lacks that yet."""
+        included = Dependency(name, snapshot.waiting[name].commit)
+        for task in snapshot.board.tasks.values():
+            if (record := task.open_pull_request) and included in recorded_dependencies(task):
+                with suppress(NotFound):
+                    if (await self._forge.pull(record.number)).state == PullState.MERGED:
+                        return True
+        return False
+
+    async def _files(self, target: Target, merged: Merged | Conflict | None) -> frozenset[str]:
+        """The files that a merge changes, if it has succeeded."""
+        if not isinstance(merged, Merged):
+            return frozenset()
+        return frozenset(await self._repository.changed_files(target.tip, merged.commit))
+
+    async def _merge(self, snapshot: Snapshot, target: Target, name: str, commit: str) -> Merged | Conflict | None:
+        """The merge as a forge would make it, for which entries of changelogs conflict. None without the commit."""
+        if not await self._repository.has(commit, task_branch(name)):
+            return None
+        merged = await self._batches.merge(target.tip, commit, snapshot)
+        return Conflict(merged.resolved) if isinstance(merged, Merged) and merged.resolved else merged
+
+    async def _head(self, number: int, target: Target) -> str | None:
+        """The newest commit of a request that is still open for the base branch."""
+        with suppress(NotFound):
+            pull = await self._forge.pull(number)
+            return pull.head if (pull.state, pull.base) == (PullState.OPEN, target.rules.base) else None
+        return None
+
+
+def _folders(files: Iterable[str]) -> set[str]:
+    """The folders above these files. A file conflicts with a folder of the same name."""
+    return {path[:at] for path in files for at, character in enumerate(path) if character == "/"}

@@ -1,0 +1,84 @@
+"""Delivers accepted submissions as pull requests and watches them, in a project whose forge merges."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from cluster.agents.compatibility.merger_board import MergerBoard
+from cluster.agents.forges.interface import Forge
+from cluster.agents.merge_queue.batches import Batches
+from cluster.agents.merging.interfaces import REMOTE_LOOK_SECONDS, MergeRepository
+from cluster.agents.merging.log import QueueLog, Snapshot
+from cluster.agents.merging.messages import Messages
+from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.progress import Progress
+from cluster.agents.merging.recorded_checks import RecordedChecks
+from cluster.agents.policy.merging.problems import Problem
+from cluster.agents.policy.merging.target import Target
+from cluster.agents.pull_requests.base_branch import BaseBranch
+from cluster.agents.pull_requests.deliveries import Deliveries
+from cluster.agents.pull_requests.log import PullLog
+from cluster.agents.pull_requests.policy import blockers
+from cluster.agents.pull_requests.watcher import PullWatcher
+from cluster.runtime.clock import Clock
+from swoosh.state import TaskState
+
+PULL_REQUEST_WARNINGS = (
+    *(Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, Problem.FORGE_UNAVAILABLE, Problem.PULL_REQUEST_ERROR),
+    *blockers.CODES,
+    *(Problem.NOT_REBUILT, Problem.REBUILD_REFUSED, Problem.DEPENDENCY_UNMERGED),
+)
+"""These warnings apply only while the project delivers pull requests."""
+
+
+class _BaseRead(NamedTuple):
+    """Holds the base branch as it was last read, how many tasks were merged then, and the time."""
+
+    base: Target
+    merges: int
+    at: float
+
+
+class PullRequestDriver:
+    """Delivers pull requests for one merger. Its ``watcher`` must run beside the deliveries."""
+
+    def __init__(
+        self,
+        board: MergerBoard,
+        forge: Forge,
+        repository: MergeRepository,
+        base_branch: BaseBranch,
+        log: QueueLog,
+        batches: Batches,
+        checks: RecordedChecks,
+        messages: Messages,
+        notes: Notes,
+        clock: Clock,
+    ) -> None:
+        self._base_branch, self._notes, self._clock = base_branch, notes, clock
+        pulls = PullLog(board, clock)
+        self._deliveries = Deliveries(forge, repository, log, pulls, batches, checks, messages, notes, clock)
+        self.watcher = PullWatcher(board, forge, repository, base_branch, pulls, messages, notes, clock)
+        self._last_read: _BaseRead | None = None
+
+    def forget_base_branch(self) -> None:
+        """Make the next step read the base branch again."""
+        self._last_read = None
+
+    async def advance(self, snapshot: Snapshot) -> Progress:
+        """Take the next step with the waiting submissions.
+
+        The remote is read only for a submission that is due, after a merge, and once a minute.
+        """
+        merges, now, last = snapshot.board.count_in(TaskState.MERGED), self._clock.monotonic(), self._last_read
+        is_current = (
+            last and (last.base.rules, last.merges) == (snapshot.rules, merges) and now < last.at + REMOTE_LOOK_SECONDS
+        )
+        if not (last and is_current) or self._deliveries.are_due(snapshot):
+            last = self._last_read = _BaseRead(await self._base_branch.sync(), merges, now)
+        if last.base.rules != snapshot.rules:
+            return Progress.CHANGED
+        progress = await self._deliveries.advance(snapshot, last.base)
+        if progress is Progress.NOTHING and not self._deliveries.are_due(snapshot):
+            self._notes.all_done()
+        return progress

@@ -1,0 +1,101 @@
+"""Decides whether a merger delivers pull requests, and what it does if the project wants them and it cannot.
+
+A project has a delivery rule (``TaskRules.delivery``) if its forge merges. A merger without access to that forge stands
+by: it touches no branch, and leaves the work to a merger that has access.
+"""
+
+from __future__ import annotations
+
+from cluster.agents.forges.interface import Forge
+from cluster.agents.merging.interfaces import MergeRepository
+from cluster.agents.merging.log import QueueLog, Snapshot
+from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.progress import Progress
+from cluster.agents.policy.merging.problems import Problem
+from cluster.agents.policy.refusals import why_not
+from cluster.agents.pull_requests.log import was_accepted, was_overtaken
+from cluster.runtime.clock import Clock
+from swoosh.client import Board, Refused
+from swoosh.state import Delivery, MergeWarning, TaskRules
+
+UNDELIVERED_SECONDS = 50.0
+"""How long a merger that stands by gives the others, before it puts on the board why a task waits."""
+
+
+class DeliveryRule:
+    """Records and reads the project's delivery rule for one merger.
+
+    Args:
+        wanted: the rule to record, unless the project has one. An operator may remove it later.
+    """
+
+    def __init__(self, board: Board, repository: MergeRepository, forge: Forge | None, wanted: Delivery | None) -> None:
+        self._board, self._repository, self._forge, self._wanted = board, repository, forge, wanted
+        self._refusal: str | None = None
+        """Why the cluster has refused to record the wanted rule, until it does."""
+
+    async def record(self, rules: TaskRules) -> bool:
+        """Record the wanted rule, if that is still to do. Return True if the board must be read again.
+
+        A merger that shares no branches with the forge records nothing, since it must not stop others from merging.
+
+        Raises:
+            NotRecorded, Unavailable: the outcome is unknown.
+        """
+        if rules.delivery:
+            self._wanted = self._refusal = None
+        if self._wanted is None or not self._repository.is_remote:
+            return False
+        outcome = await self._board.set_delivery(self._wanted)
+        if isinstance(outcome, Refused) and not was_overtaken(outcome):
+            self._refusal = why_not(outcome)
+            return False
+        was_accepted(outcome)  # raises unless this helper or another one has recorded a rule
+        self._wanted = self._refusal = None
+        return True
+
+    def in_force(self, rules: TaskRules) -> Delivery | None:
+        """Return the rule by which this merger must deliver, or None if it merges."""
+        return rules.delivery or self._wanted
+
+    def find_obstacle(self, rule: Delivery) -> str | None:
+        """Return why this merger cannot deliver by a rule and what to do about it, or None if it can."""
+        if self._forge is None or self._forge.kind != rule.forge:
+            return f"this helper has no token for {rule.forge}; `swoosh up --forge` or `swoosh helper --forge` has one"
+        if not self._repository.is_remote:
+            return f"{self._repository.place} shares no branches with the forge; type `git config swoosh.remote origin`"
+        return self._refusal
+
+
+class Standby:
+    """Explains why tasks wait while a merger stands by."""
+
+    def __init__(self, rule: DeliveryRule, log: QueueLog, notes: Notes, clock: Clock) -> None:
+        self._rule, self._log, self._notes, self._clock = rule, log, notes, clock
+        self.reason: str | None = None
+        """Why the merger stands by, or None if it does not."""
+        self._undelivered: dict[tuple[str, str], float] = {}
+        """When to say on the board why each task and submission waits."""
+
+    def reset(self) -> None:
+        """Forget the reason, because the merger has another role now."""
+        self.reason = None
+
+    async def explain(self, snapshot: Snapshot) -> Progress:
+        """Print the reason. Record it as the delay of a task only if no other helper seems to deliver, and once."""
+        rule, now = self._rule.in_force(snapshot.rules), self._clock.monotonic()
+        assert rule, "only a rule of delivery makes a merger stand by"
+        why = f"accepted work is to become pull requests, but {self._rule.find_obstacle(rule)}"
+        if why != self.reason:
+            self.reason = why
+            self._notes.news(why)
+        running = snapshot.queue.running
+        is_served = running and running.until_ms > self._clock.wall_us() // 1000
+        waiting = {name: task for name, task in snapshot.waiting.items() if not (task.is_delivered or is_served)}
+        keys = [(name, task.commit) for name, task in waiting.items()]
+        self._undelivered = {key: self._undelivered.get(key, now + UNDELIVERED_SECONDS) for key in keys}
+        for name, task in waiting.items():
+            if not task.delay and now >= self._undelivered[name, task.commit]:
+                await self._log.delayed(name, task, MergeWarning(Problem.CANNOT_DELIVER, why))
+                self._undelivered[name, task.commit] = float("inf")
+        return Progress.BLOCKED

@@ -1,0 +1,1 @@
+"""Reverts a merged task through the merge queue, for `swoosh task revert` and for the page."""

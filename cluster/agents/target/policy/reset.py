@@ -1,0 +1,117 @@
+"""A reset of the target as the user sees it before they agree: what is discarded, and what becomes of the tasks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from cluster.agents.policy.commits.model import Commit
+from cluster.agents.policy.tasks.revert import dependents, reverted_by
+from cluster.agents.policy.text import SHORT, counted, listed, one_line, short_line
+from swoosh.state import BoardTask, TaskState
+
+_LINES_SHOWN, _TASKS_NAMED = 20, 10
+
+
+def backup_branch(commit: str) -> str:
+    """The branch that keeps a discarded tip."""
+    return f"swoosh/discarded/{commit[:12]}"
+
+
+@dataclass(frozen=True, slots=True)
+class Reset:
+    """What `swoosh target reset` is about to do.
+
+    Attributes:
+        commit: where ``branch`` goes, from its present ``tip``.
+        recorded: the commit that the log has for the target, as it is named in the step; empty if it has none.
+        discarded: the tips that are given up. If the branch is at one of them, that is the last.
+        missing: those of them that the repository does not have, so that they cannot be kept.
+        reopened, dropped: the tasks that the target loses.
+        commits: the other commits that it loses, oldest first.
+        foreign: the lost commits that the log lists as foreign.
+        reverts: unfinished tasks that were to revert one of the lost tasks, and are dropped.
+    """
+
+    branch: str
+    commit: Commit
+    tip: str
+    recorded: str
+    discarded: tuple[str, ...]
+    missing: tuple[str, ...]
+    reopened: tuple[str, ...]
+    dropped: tuple[str, ...]
+    commits: tuple[Commit, ...]
+    foreign: tuple[str, ...]
+    reverts: tuple[str, ...]
+
+    @property
+    def kept(self) -> dict[str, str]:
+        """{branch: commit} for the discarded tips that can be kept."""
+        return {backup_branch(commit): commit for commit in self.discarded if commit not in self.missing}
+
+    def document(self) -> dict[str, Any]:
+        """For the JSON output."""
+        tasks = {"reopened": self.reopened, "dropped": (*self.dropped, *self.reverts)}
+        commits = [{"commit": each.id, "subject": each.subject} for each in self.commits]
+        return {"target": self.branch, "commit": self.commit.id, **tasks, "commits": commits, "kept": self.kept}
+
+
+def to_drop(lost: list[str], tasks: Mapping[str, BoardTask], *, drop: bool) -> set[str]:
+    """Which of the lost tasks are dropped: all with ``drop``, and else the reverts of tasks that are lost, too, and
+    removed tasks, which nobody could do again."""
+    names = set(lost)
+    return names if drop else {name for name in lost if tasks[name].removed or reverted_by(tasks[name]) in names}
+
+
+def unfinished_reverts(lost: list[str], tasks: Mapping[str, BoardTask]) -> list[str]:
+    """The reverts of lost tasks that are not on the target yet. They would undo the work when it is done again."""
+    names = set(lost)
+    return [
+        name for name, task in tasks.items() if reverted_by(task) in names and not (task.is_finished or name in names)
+    ]
+
+
+def reset_lines(reset: Reset, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
+    """What the reset does, line by line."""
+    verb = "stays at" if reset.tip == reset.commit.id else "goes back to"
+    yield f"{one_line(reset.branch)} {verb} {reset.commit.id[:SHORT]} ({short_line(reset.commit.subject)})."
+    for names, fate in ((reset.reopened, "reopened and done again by agents"), (reset.dropped, "dropped")):
+        if names:
+            yield f"It loses {counted(len(names), 'merged task')}, to be {fate}:"
+            yield from _indented([f"{name}: {short_line(tasks[name].title)}" for name in names])
+    if reset.commits:
+        yield f"It loses {counted(len(reset.commits), 'commit')} of no task:"
+        yield from _indented([f"{each.id[:SHORT]} {short_line(each.subject)}" for each in reversed(reset.commits)])
+    yield from (f"This repository lacks {commit[:SHORT]}, so that commit cannot be kept." for commit in reset.missing)
+    yield from _consequences(reset, tasks)
+
+
+def _consequences(reset: Reset, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
+    if reset.reverts:
+        yield f"These reverts are no longer needed, and are dropped: {listed(reset.reverts, _TASKS_NAMED)}."
+    lost = {*reset.reopened, *reset.dropped, *reset.reverts}
+    others = {name: task for name, task in tasks.items() if name not in lost}
+    for names, then in (
+        (reset.reopened, "reopened ones, and wait for them again"),
+        (reset.dropped, "dropped ones, and go on without their work"),
+    ):
+        after = [name for name in dependents(set(names), tasks) if name in others and not tasks[name].is_finished]
+        if after:
+            yield f"These tasks come after {then}: {listed(after, _TASKS_NAMED)}."
+    begun = (TaskState.CLAIMED, TaskState.DONE, TaskState.ACCEPTED)
+    if under_way := [name for name, task in others.items() if task.state in begun and not task.is_finished]:
+        yield (
+            "These tasks are under way, and are redone if they build on the discarded work: "
+            f"{listed(under_way, _TASKS_NAMED)}."
+        )
+    last = tasks.get(reset.commit.task or "")
+    if last and last.merged == reset.commit.id and any(each.tree != reset.commit.tree for each in last.checks or ()):
+        yield f"{reset.commit.id[:SHORT]} lies inside a batch, so its files were not checked without the later tasks."
+
+
+def _indented(lines: list[str]) -> Iterator[str]:
+    yield from (f"  {line}" for line in lines[:_LINES_SHOWN])
+    if len(lines) > _LINES_SHOWN:
+        yield f"  and {len(lines) - _LINES_SHOWN:,} more"

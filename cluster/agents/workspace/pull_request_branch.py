@@ -1,0 +1,80 @@
+"""The branch of a task's pull request, as the attempts that rework it see it.
+
+Only delivered work and the commits of people are on that branch; pull_requests/policy/delivery.py describes it. Once
+people have pushed there, attempts begin with their commits, and each submission contains them.
+"""
+
+from __future__ import annotations
+
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.change_id import fingerprints
+from cluster.agents.git.command import AGENTS_AT, MERGER, GitError, signing_as
+from cluster.agents.git.merge import PLAIN_MERGE
+from cluster.agents.git.plain_merge import plain_merge
+from cluster.agents.policy.commits.delivery_trailer import Trailer, trailer_in
+
+
+async def has_peoples_commits(branches: Branches, tip: str, base: str) -> bool:
+    """Whether ``tip`` has commits that ``base`` lacks, and that neither an agent nor a delivery has made."""
+    delivered = await _delivered(branches, tip, base)
+    rows = await branches.git("rev-list", "--no-commit-header", "--format=%H %ce", tip, f"^{base}", "--")
+    return any(not row.endswith(AGENTS_AT) and row.split()[0] not in delivered for row in rows.splitlines())
+
+
+async def last_dependency(branches: Branches, task: str, tip: str, base: str) -> str | None:
+    """The commit after which a task's own commits begin on its branch. None if no work of other tasks is below them."""
+    found = None
+    for commit, trailer in reversed((await _delivered(branches, tip, base)).items()):
+        if trailer.name.task == task:
+            break
+        found = commit
+    return found
+
+
+async def _delivered(branches: Branches, tip: str, base: str) -> dict[str, Trailer]:
+    """The commits that are still as a delivery has made them, newest first."""
+    words = ("rev-list", "--topo-order", "--min-parents=1", "--max-parents=1", "--no-commit-header", "--encoding=UTF-8")
+    records = await branches.git.entries(*words, "--format=%P %H%n%B%x00", tip, f"^{base}", "--")
+    rows = (each.removeprefix("\n").partition("\n") for each in records)
+    claimed = [(names.split(), trailer) for names, _, message in rows if (trailer := trailer_in(message))]
+    changes = await fingerprints(branches.git, [(parent, commit) for (parent, commit), _ in claimed])
+    return {names[1]: each for (names, each), change in zip(claimed, changes, strict=True) if each.fits(change.id)}
+
+
+async def combined(branches: Branches, work: str, pushed: str, delivered: str) -> str | None:
+    """A commit with the ``work`` that agents, and the commits that people, have added to the commit ``delivered``.
+
+    Conflicts are marked in its files. None if git cannot make it without a checkout, as before version 2.38.
+    """
+    if await branches.contains(work, pushed):
+        return work
+    git = branches.git.having(**signing_as(MERGER))
+    common = ["-p", delivered] if await branches.obtain(delivered) else []  # neither side need contain it
+    try:
+        sides = [await git("commit-tree", f"{x}^{{tree}}", "-p", x, *common, "-m", "Side") for x in (work, pushed)]
+        tree = (await git.answer(*PLAIN_MERGE, "merge-tree", "--write-tree", "--no-messages", *sides))[1].split()[0]
+    except GitError:
+        return None
+    return await git("commit-tree", tree, "-p", work, "-p", pushed, "-m", "Earlier work, and commits of people")
+
+
+async def stacked(branches: Branches, submission: str, pushed: str, base: str, author: str) -> str:
+    """An ordinary commit on top of ``pushed``, with the files and message of a submission that was made on ``base``."""
+    if await branches.contains(submission, pushed):
+        return submission
+    fork = await branches.fork(base, submission)
+    parent = await plain_merge(branches.git, [pushed, fork], author)
+    message = await branches.git("rev-list", "--no-walk", "--no-commit-header", "--format=%B", submission)
+    return await branches.git(
+        "commit-tree", f"{submission}^{{tree}}", "-p", parent, send=f"{message}\n", **signing_as(author)
+    )
+
+
+async def unpushed(branches: Branches, work: str, branch: str, pushed: list[str]) -> list[str]:
+    """The newest commits of ``work`` that the user's local ``branch`` has, and none of ``pushed``.
+
+    The first of those is the remote's branch. Work of agents that the user has merged locally does not count.
+    """
+    local = await Branches(branches.repository).tip(branch)
+    shared = await branches.shared_beyond(work, [local], pushed) if local else []
+    return [each for each in shared if await has_peoples_commits(branches, each, pushed[0])]
