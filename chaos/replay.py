@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 import random
-import sys
 import time
 from collections import Counter
 from collections.abc import Sequence
@@ -26,11 +25,11 @@ from cluster.agents.home import home_of
 from cluster.agents.policy.text import clean, one_line
 from cluster.chaos.programs import Program, Trouble, Unfit, free_port
 from cluster.chaos.result import Ending
+from cluster.runtime.children import swoosh_command
 from swoosh.client import Accepted, Board
 from swoosh.client.tasks import Seen
 from swoosh.state import AttemptRole, TaskState
 
-SWOOSH = (sys.executable, "-P", "-m", "cluster")
 """Without -P, a clone of this project would run its own, older SWOOSH."""
 AGENTS = 5
 PATIENCE_SECONDS = 600.0
@@ -202,7 +201,7 @@ async def _work(clone: Path, tasks: Sequence[Commit], agent: Sequence[object]) -
 
         def start(name: str, *words: object) -> Program:
             cache = {"XDG_CACHE_HOME": str(clone.parent / "cache")}
-            program = Program(clone.parent / f"{name}.log", *SWOOSH, *words, cwd=clone, variables=cache)
+            program = Program(clone.parent / f"{name}.log", *swoosh_command(), *words, cwd=clone, variables=cache)
             program.start()
             running.callback(program.stop)
             return program

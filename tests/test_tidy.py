@@ -312,6 +312,27 @@ PLACES = (
         advice="stay on the loop in small slices, or start a process; the simulation cannot replay a thread",
     ),
     Place(
+        thing="starting a process",
+        names=(
+            r"subprocess\.(?:run|Popen|call|check_\w+|get\w*output)|asyncio\.(?:subprocess\.)?create_subprocess_\w+"
+            rf"|{LOOP}\.subprocess_\w+|os\.(?:system|popen|spawn\w+|posix_spawnp?)|pty|multiprocessing"
+        ),
+        homes=("cluster/runtime/children.py",),
+        advice="describe it as a ChildProcess, and call one of its methods",
+    ),
+    Place(
+        thing="forking or replacing this process",
+        names=r"os\.(?:fork\w*|exec\w+)",
+        homes=("cluster/agents/local/background.py", "cluster/runtime/exits.py"),
+        advice="start a ChildProcess; only `swoosh up --detach` forks, and only a node restarts itself",
+    ),
+    Place(
+        thing="starting our own Python",
+        names=r"sys\.executable",
+        homes=("cluster/runtime/children.py", "cluster/runtime/exits.py"),
+        advice="call python_command or swoosh_command, which run the same code as this process in any folder",
+    ),
+    Place(
         thing="code made from data",
         names=r"pickle|cPickle|dill|marshal|shelve|eval|exec|compile|__import__|yaml\.(?:\w+_)?load(?:_all)?",
         homes=(),
@@ -573,6 +594,10 @@ def planted(text: str) -> Source:
         ("metrics", "from prometheus_client import Counter"),
         ("locks", "import asyncio\nlock = asyncio.Lock()"),
         ("threads", "async def f(self): await self.loop.run_in_executor(None, print)"),
+        ("starting a process", "from subprocess import Popen"),
+        ("starting a process", "import asyncio\nasync def f(): await asyncio.create_subprocess_exec('true')"),
+        ("forking or replacing this process", "import os\nchild = os.fork()"),
+        ("starting our own Python", "import sys\ncommand = (sys.executable, '-m', 'cluster')"),
         ("code made from data", "value = eval('1')"),
     ],
 )

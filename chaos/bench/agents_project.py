@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import os
 import shlex
-import sys
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import ExitStack, asynccontextmanager
@@ -24,10 +23,11 @@ from cluster.agents.home import home_of
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.plans.sync_steps import in_steps
 from cluster.chaos.programs import Program, Trouble, free_port
+from cluster.runtime.children import python_command, swoosh_command
 from swoosh.client import Accepted, Board, Outcome
 
-BATCHED = (sys.executable, "-P", "-m", "cluster")
-SERIAL = (sys.executable, "-P", str(Path(__file__).with_name("agents_serial.py")))
+BATCHED = swoosh_command()
+SERIAL = python_command("chaos.bench.agents_serial")
 CHANGELOG = "CHANGELOG"
 LOOK_SECONDS = 0.1
 PATIENCE_SECONDS = 300.0

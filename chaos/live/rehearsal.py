@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 import json
 import subprocess
-import sys
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
@@ -30,6 +29,7 @@ from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.programs import Trouble, free_ports, ordered
 from cluster.chaos.result import Ending
 from cluster.from_whoosh.parts import PARTS, part_of
+from cluster.runtime.children import ChildProcess, ProcessGroup, Stream, swoosh_command
 from swoosh.client import Client
 from swoosh.proposal import CLUSTER
 
@@ -285,12 +285,12 @@ async def _plan(cluster: LiveCluster, operator: Operator, whoosh: str) -> None:
         await scripted.ingest(project)
         await project.report("tool", TOOL, {"reachable": True, "version": TOOL_VERSION})
         await scripted.provision(project)
-        command = [
-            *(sys.executable, "-m", "cluster", "worker", "run", "--project", MOVED, "--pins", pins),
+        command = swoosh_command(
+            *("worker", "run", "--project", MOVED, "--pins", pins),
             *("--brief-file", str(briefs / f"{MOVED}.md"), "--work", str(cluster.directory / "work")),
             *("--key", str(cluster.keys / "proposer.pem"), "--endpoint", cluster.endpoints[0]),
-        ]
-        worker = subprocess.Popen(command, stdout=subprocess.DEVNULL)
+        )
+        worker = ChildProcess(command, stderr=Stream.INHERITED, group=ProcessGroup.INHERITED).start_blocking()
         try:
             await project.reaches("Execution", "WORK")
         finally:

@@ -35,6 +35,7 @@ from cluster.chaos.run import observe, working
 from cluster.chaos.traffic import Traffic
 from cluster.providers.broker import Access
 from cluster.providers.nats import Nats
+from cluster.runtime.children import PACKAGES
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.together import end_all
 from cluster.standins.backbeat import Score, Span, play
@@ -55,7 +56,7 @@ async def conduct(
     proxies: bool,
     drive: Drive | None = None,
     command: str = "",
-    version: Path | None = None,
+    version: Path = PACKAGES,
 ) -> Result:
     """Carry out a plan in a new directory. ``drive`` decides what happens when; by default, the steps one by one.
     ``command`` repeats the run. ``version`` is the folder of the version that makes the cluster, if not today's.
@@ -131,7 +132,7 @@ async def world(
     proxies: bool = True,
     seed: int = 0,
     windows: str = "always_open",
-    version: Path | None = None,
+    version: Path = PACKAGES,
     score: Score = SCORE,
     span: Callable[[Span], None] | None = None,
 ) -> AsyncIterator[Nemesis]:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import random
 import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,6 +18,7 @@ from chaos.live.disk import run, unmount
 from chaos.live.tools import require
 from chaos.power.recorder import MARK
 from cluster.chaos.programs import Unfit
+from cluster.runtime.children import ChildProcess, ProcessGroup, Stream, python_command
 
 SECTOR = 512
 SIZE_MB = 768
@@ -51,8 +51,8 @@ class RecordedDisk:
         run(*KINDS[kind], str(self.blank))
         run("cp", "--sparse=always", str(self.blank), str(self._image))
         self._device.touch()
-        command = [sys.executable, "-m", "chaos.power.recorder", *map(str, (self._image, self.record, self._device))]
-        self._recorder = subprocess.Popen(command)
+        command = python_command("chaos.power.recorder", self._image, self.record, self._device)
+        self._recorder = ChildProcess(command, stderr=Stream.INHERITED, group=ProcessGroup.INHERITED).start_blocking()
         deadline = time.monotonic() + SECONDS
         while not self._device.stat().st_size:
             if self._recorder.poll() is not None or time.monotonic() > deadline:

@@ -19,6 +19,7 @@ from chaos.live.plans import load, names
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.plan import CUTS, LEAVES_DAMAGE, MOUNTED, Do, Step, To
 from cluster.chaos.programs import Unfit, ordered
+from cluster.runtime.children import PACKAGES
 from swoosh.client import Key
 from swoosh.principal import NODE_ROLES
 
@@ -127,13 +128,12 @@ async def _restore_a_backup(nemesis: Nemesis) -> None:
 async def _change_versions(nemesis: Nemesis) -> None:
     """Every node goes back to an earlier release, one after the other, and then all return."""
     cluster = nemesis.cluster
-    folder, todays = cluster.directory.parent / RELEASE_FOLDER, dict(cluster.commands)
+    folder = cluster.directory.parent / RELEASE_FOLDER
     if not folder.exists():
         raise Unfit(f"the repository has no commit {DEFAULT_RELEASE}")
-    earlier = {node: [*command, "env", f"--chdir={folder}"] for node, command in todays.items()}
-    for version, commands in (("the older release", earlier), ("today's version", todays)):
+    for version, packages in (("the older release", folder), ("today's version", PACKAGES)):
         for number, node in enumerate(sorted(cluster.nodes)):
-            cluster.commands[node] = commands[node]
+            cluster.versions[node] = packages
             await nemesis.once(Step(do=Do.STOP, to=To.IN_TURN, hold=0.0), number)
             nemesis.faults[-1].said = f"to start {version}"
 

@@ -26,6 +26,7 @@ from cluster.chaos.checker.recording import Journal
 from cluster.chaos.plan import Do, Minimum, Plan, Step, To
 from cluster.chaos.programs import Unfit
 from cluster.chaos.result import Ending, Result, elections_in, too_seldom
+from cluster.runtime.children import PACKAGES
 from cluster.runtime.together import until_one_ends
 
 NAME = "soak"
@@ -55,7 +56,7 @@ async def conduct(
     found = () if calm else planned_steps(hours, random.Random(seed))
     disk_mb, minimum = DISK_MB_AN_HOUR * ceil(hours), Minimum(effects=1 if calm else rounds(hours))
     plan = Plan(name=NAME, why=WHY, steps=found, callers=8, crowd=1, pause=0.1, disk_mb=disk_mb, minimum=minimum)
-    progress, released = Progress(hours, directory / LOG), None
+    progress, released = Progress(hours, directory / LOG), PACKAGES
     try:
         released = await asyncio.to_thread(unpacked, release, directory / RELEASE_FOLDER)
     except Unfit as reason:

@@ -22,6 +22,9 @@ from cluster.agents.interfaces import Command
 from cluster.agents.policy.runs import Exit, Stop
 from cluster.agents.policy.text import CHARS, LINES, tail
 from cluster.runtime import system
+from cluster.runtime.children import (
+    ChildProcess,
+)
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.watchdog import GRACE_SECONDS, MARK, ProcessTree, stopping
 
@@ -283,10 +286,15 @@ async def run(
         follower = _Follower(output, log.fileno())
         follower.check_room()
         environment = {**command.environment, _FOLDER: str(command.folder), MARK: watchdog.mark}
-        process = await asyncio.create_subprocess_exec(
-            *command.words, cwd=command.folder, env=environment, start_new_session=True, pass_fds=held,
-            stdin=source, stdout=sink, stderr=log,
-        )  # fmt: skip
+        process = await ChildProcess(
+            command.words,
+            folder=command.folder,
+            environment=environment,
+            stdin=source,
+            stdout=sink,
+            stderr=log,
+            pass_fds=held,
+        ).start()
         ended = asyncio.ensure_future(process.wait())
         tracked = _TRACKED.get(set[int]())
         try:

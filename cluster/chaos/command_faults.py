@@ -7,12 +7,9 @@ from __future__ import annotations
 
 import asyncio
 import os
-import signal
-import subprocess
 import tempfile
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Annotated
 from urllib.parse import urlsplit
@@ -25,6 +22,10 @@ from cluster.chaos.leftovers import Command, Record
 from cluster.chaos.nodes import Nodes
 from cluster.chaos.plan import Do, Step
 from cluster.cli.node_survey import ASK_SECONDS
+from cluster.runtime.children import (
+    ChildProcess,
+    StopMethod,
+)
 from cluster.runtime.together import end_all
 from swoosh import text
 
@@ -146,22 +147,20 @@ async def run(command: Command) -> None:
     """
     about = f"the command `{command.script.strip()}` for {command.node}"
     with tempfile.TemporaryFile() as output:
+        child = ChildProcess(
+            ("sh", "-ec", command.script),
+            folder=Path(command.folder),
+            environment=os.environ | command.variables,
+            stdout=output,
+            stderr=output,
+        )
         try:
-            process = await asyncio.create_subprocess_exec(
-                "sh", "-ec", command.script, cwd=command.folder, env=os.environ | command.variables,
-                stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True,
-            )  # fmt: skip
-        except OSError as error:
-            raise Aborted(f"{about} cannot start: {error}") from None
-        try:
-            code = await asyncio.wait_for(process.wait(), command.seconds)
+            async with child.running(StopMethod.KILL_GROUP) as process:
+                code = await asyncio.wait_for(process.wait(), command.seconds)
         except TimeoutError:
             raise Aborted(f"{about} has not ended within {command.seconds:g} s, so its effect is unknown") from None
-        finally:
-            if process.returncode is None:
-                with suppress(ProcessLookupError, PermissionError):
-                    os.killpg(process.pid, signal.SIGKILL)
-                await process.wait()
+        except OSError as error:
+            raise Aborted(f"{about} cannot start: {error}") from None
         if code:
             output.seek(0)
             printed = tail(output.read().decode(errors="replace"), 10) or "it printed nothing"

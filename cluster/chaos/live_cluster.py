@@ -19,6 +19,9 @@ from cluster.chaos.nodes import Nodes
 from cluster.chaos.programs import Program, Trouble, free_base_port, ordered, swoosh
 from cluster.cli.keys import RECIPIENTS
 from cluster.cli.keys import replace as replace_file
+from cluster.runtime.children import (
+    PACKAGES,
+)
 from cluster.security import secret_files
 from swoosh.client import Client, Key
 
@@ -40,17 +43,17 @@ class LiveCluster(Nodes):
         """Environment variables of each node, used whenever it starts."""
         self.apart, self.has_watchdog = True, False
         """As for a `Program`."""
-        self.cwd: Path | None = None
-        """Where the nodes run. Python prefers modules in that folder to those that are installed."""
+        self.versions: dict[str, Path] = {}
+        """The folder of the version with which a node starts, for each node that does not run this one."""
         self._configs = {node.id: node.config for node in listed.nodes}
         self._running: dict[str, Program] = {}
 
     @classmethod
-    def create(cls, directory: Path, *options: str, nodes: int = 3, version: Path | None = None) -> LiveCluster:
+    def create(cls, directory: Path, *options: str, nodes: int = 3, version: Path = PACKAGES) -> LiveCluster:
         """Make a cluster with ``swoosh init`` on free ports; ``options`` are passed to init. ``version`` is the folder
-        of another version that makes it."""
+        of the version that makes it."""
         ports = ("--base-port", free_base_port(nodes))
-        ordered("init", directory, "--nodes", nodes, *ports, *options, cwd=version)
+        ordered("init", directory, "--nodes", nodes, *ports, *options, version=version)
         return cls(directory)
 
     def add(self, node: str, url: str) -> None:
@@ -92,11 +95,11 @@ class LiveCluster(Nodes):
     def start(self, *nodes: str, environment: Mapping[str, str] | None = None, options: Sequence[str] = ()) -> None:
         """Start these nodes, or all, with extra variables and options. They may not be ready yet when this returns."""
         for node in nodes or self.nodes:
-            command = [*self.commands[node], *serve_command(self._configs[node]), *options]
+            serve = serve_command(self._configs[node], self.versions.get(node, PACKAGES))
+            command = [*self.commands[node], *serve, *options]
             self._running[node] = Program(
                 self.log(node),
                 *command,
-                cwd=self.cwd,
                 variables=self.environment[node],
                 apart=self.apart,
                 has_watchdog=self.has_watchdog,

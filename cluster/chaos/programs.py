@@ -16,9 +16,17 @@ from typing import Any
 
 from cluster.agents.workspace.ports import FIRST as FIRST_WORKSPACE_PORT
 from cluster.cli.init import PEER_PORT_OFFSET
-from cluster.runtime.process import SWOOSH as SWOOSH  # noqa: PLC0414  (exported again)
+from cluster.runtime.children import (
+    PACKAGES,
+    BlockingProcess,
+    ChildProcess,
+    ProcessGroup,
+    Stream,
+    swoosh_command,
+)
 from cluster.runtime.watchdog import killing
 
+SWOOSH = swoosh_command()
 COMMAND_SECONDS = 180.0
 """How long a command may take. A snapshot may have to wait for a minute, and then for its check."""
 LOOPBACK = "127.0.0.1"
@@ -39,13 +47,27 @@ class Unfit(Exception):
 
 
 def swoosh(
-    *words: object, timeout: float = COMMAND_SECONDS, answer: str = "", cwd: Path | None = None, **variables: str
+    *words: object,
+    timeout: float = COMMAND_SECONDS,
+    answer: str = "",
+    cwd: Path | None = None,
+    version: Path = PACKAGES,
+    **variables: str,
 ) -> subprocess.CompletedProcess[str]:
-    """Run a ``swoosh`` command to its end, as an operator would. ``answer`` is typed when it asks."""
-    return subprocess.run(
-        [*SWOOSH, *map(str, words)], cwd=cwd, env=os.environ | variables, input=answer,
-        capture_output=True, text=True, timeout=timeout, check=False,
-    )  # fmt: skip
+    """Run a ``swoosh`` command to its end, as an operator would. ``answer`` is typed when it asks.
+
+    ``version`` is the folder of the version that runs.
+    """
+    done = ChildProcess(
+        swoosh_command(*map(str, words), packages=version),
+        folder=cwd,
+        environment=os.environ | variables,
+        stdin=Stream.PIPE,
+        stdout=Stream.PIPE,
+        stderr=Stream.PIPE,
+        group=ProcessGroup.INHERITED,
+    ).run_blocking(answer.encode(), seconds=timeout)
+    return subprocess.CompletedProcess(done.args, done.returncode, done.stdout.decode(), done.stderr.decode())
 
 
 def ordered(*words: object, **how: Any) -> str:
@@ -86,7 +108,7 @@ class Program:
         self._addresses = [(host, port) for port in ports]
         self._cwd, self._variables, self._apart = cwd, variables or {}, apart
         self._has_watchdog, self._watching = has_watchdog, ExitStack()
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: BlockingProcess | None = None
 
     def start(self, **variables: str) -> None:
         """Return once it accepts connections, if it should.
@@ -96,11 +118,15 @@ class Program:
         """
         told = os.environ | self._variables | variables
         watchdog = self._watching.enter_context(killing()) if self._has_watchdog else None
-        with self.log.open("ab") if self.log else nullcontext() as log:
-            self._process = subprocess.Popen(
-                self.command, cwd=self._cwd, env=told, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                start_new_session=self._apart, process_group=None if self._apart else 0,
-            )  # fmt: skip
+        with self.log.open("ab") if self.log else nullcontext(Stream.INHERITED) as output:
+            self._process = ChildProcess(
+                self.command,
+                folder=self._cwd,
+                environment=told,
+                stdout=output,
+                stderr=output,
+                group=ProcessGroup.OWN_SESSION if self._apart else ProcessGroup.OWN_GROUP,
+            ).start_blocking()
         if watchdog:
             watchdog.watch(self._process.pid)
         deadline = time.monotonic() + START_SECONDS

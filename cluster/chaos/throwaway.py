@@ -10,7 +10,6 @@ from cluster.chaos.leftovers import leftovers_folder
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.local_faults import LocalFaults
 from cluster.chaos.proxies import Proxies
-from cluster.runtime.watchdog import PACKAGES
 
 
 @asynccontextmanager
@@ -24,8 +23,7 @@ async def throwaway(nodes: int, seed: int) -> AsyncIterator[LocalFaults]:
     async with AsyncExitStack() as stack:
         folder = stack.enter_context(throwaway_folder(leftovers_folder()))
         network = Proxies()
-        made = LiveCluster.create(folder, "--windows", "always_open", nodes=nodes, version=PACKAGES)
-        made.cwd = PACKAGES  # the user's folder may have a `cluster.py` or a `yaml.py`
+        made = LiveCluster.create(folder, "--windows", "always_open", nodes=nodes)
         made.has_watchdog = True
         cluster = network.attach(made)
         stack.push_async_callback(network.close)

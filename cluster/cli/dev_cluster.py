@@ -18,8 +18,10 @@ from cluster.agents.local.throwaway import drop_swoosh_variables, remove_abandon
 from cluster.cli import dev_folder
 from cluster.cli.local_cluster import LocalServer
 from cluster.cli.node_survey import ASK_SECONDS, common_leader, survey_of
+from cluster.runtime.children import (
+    swoosh_command,
+)
 from cluster.runtime.clock import Clock
-from cluster.runtime.process import SWOOSH
 from cluster.runtime.together import end_in_order, until_one_ends
 from cluster.runtime.watchdog import stopping
 from swoosh.client import Client, Key
@@ -59,7 +61,7 @@ class DevCluster:
     def _helper(self) -> Service:
         """If this process is killed, the helper gets SIGTERM first, so that it ends the git commands that it runs."""
         key = str(dev_folder.helpers_key(self.folder))
-        command = (*SWOOSH, "helper", "--endpoint", ",".join(self.endpoints), "--key", key)
+        command = swoosh_command("helper", "--endpoint", ",".join(self.endpoints), "--key", key)
         variables = {"XDG_CACHE_HOME": str(self.folder / "cache")}  # so that its clones go with the cluster
         return Service("helper", command, variables, log=None, watchdog=partial(stopping, self.folder))
 

@@ -4,6 +4,12 @@ from __future__ import annotations
 
 import subprocess
 
+from cluster.runtime.children import (
+    ChildProcess,
+    ProcessGroup,
+    Stream,
+)
+
 DRAW_SECONDS = 60.0
 
 
@@ -17,14 +23,15 @@ def svg(dot: str) -> str:
     Raises:
         NoGraphviz: ``dot`` is not on the PATH, or failed.
     """
+    child = ChildProcess(
+        ("dot", "-Tsvg"), stdin=Stream.PIPE, stdout=Stream.PIPE, stderr=Stream.PIPE, group=ProcessGroup.INHERITED
+    )
     try:
-        done = subprocess.run(
-            ["dot", "-Tsvg"], input=dot.encode(), capture_output=True, timeout=DRAW_SECONDS, check=True
-        )
+        done = child.run_blocking(dot.encode(), seconds=DRAW_SECONDS)
     except FileNotFoundError:
         raise NoGraphviz("Graphviz is not installed (Debian: apt install graphviz)") from None
-    except subprocess.CalledProcessError as error:
-        raise NoGraphviz(f"dot refused the drawing: {error.stderr.decode(errors='replace').strip()}") from None
     except subprocess.TimeoutExpired:
         raise NoGraphviz(f"dot took longer than {DRAW_SECONDS:g} s") from None
+    if done.returncode:
+        raise NoGraphviz(f"dot refused the drawing: {done.stderr.decode(errors='replace').strip()}")
     return done.stdout.decode()

@@ -6,16 +6,20 @@ It starts and shares the process that ``cluster.agents.local.temporary_nodes`` d
 from __future__ import annotations
 
 import os
-import subprocess
-import sys
 from collections.abc import Sequence
 
 from cluster.agents.connecting import OwnNodes, temporary_endpoints
 from cluster.agents.home import Home
 from cluster.agents.local.files import commands_lock
 from cluster.agents.names import hold, is_held, is_shared, wait_for_lock
+from cluster.runtime.children import (
+    PACKAGES,
+    BlockingProcess,
+    ChildProcess,
+    Stream,
+    python_command,
+)
 from cluster.runtime.clock import stand_still
-from cluster.runtime.watchdog import PACKAGES
 from swoosh.client import ClientError
 from swoosh.client.local_reads import LocalReads
 
@@ -28,7 +32,7 @@ class NodesOnDemand:
     def __init__(self, home: Home, endpoints: Sequence[str]) -> None:
         self.home, self.endpoints = home, endpoints
         self._lock: int | None = None
-        self._process: subprocess.Popen[str] | None = None
+        self._process: BlockingProcess | None = None
 
     @property
     def are_in_use(self) -> bool:
@@ -47,16 +51,17 @@ class NodesOnDemand:
             self._lock = wait_for_lock(commands_lock(self.home), shared=True)
         if self._process and self._process.poll() is not None:
             ended, self._process = self._process, None
-            if (why := ended.communicate()[1].strip()) and ended.returncode:
+            if (why := ended.communicate()[1].decode(errors="replace").strip()) and ended.returncode:
                 raise ClientError(f"the board of {self.home.top} cannot be opened: {why}")
         if not self._process and (lock := hold(self.home.temporary_lock)) is not None:
             try:
                 os.ftruncate(lock, 0)
-                self._process = subprocess.Popen(
-                    (sys.executable, "-m", "cluster.cli.local_cluster", self.home.top, self.home.folder, str(lock)),
-                    stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True,
-                    pass_fds=[lock], cwd=PACKAGES, start_new_session=True,
-                )  # fmt: skip
+                self._process = ChildProcess(
+                    python_command("cluster.cli.local_cluster", self.home.top, self.home.folder, str(lock)),
+                    folder=PACKAGES,  # it may outlive this command, so it must not keep the user's folder in use
+                    stderr=Stream.PIPE,
+                    pass_fds=[lock],
+                ).start_blocking()
             finally:
                 os.close(lock)
         return temporary_endpoints(self.home)

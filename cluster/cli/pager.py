@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import os
 import signal
-import subprocess
 import sys
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from cluster.agents.git.command import inherited
+from cluster.runtime.children import (
+    ChildProcess,
+    ProcessGroup,
+    Stream,
+)
 
 _NOT_FOUND = 127
 """The exit code of a shell that does not find a command."""
@@ -47,14 +52,21 @@ def edited(text: str, name: str = "review.txt") -> str:
 
 
 def _ask_git(*words: str) -> str:
-    return subprocess.run(["git", *words], capture_output=True, text=True, check=False).stdout.strip()
+    done = ChildProcess(("git", *words), stdout=Stream.PIPE, group=ProcessGroup.INHERITED).run_blocking()
+    return os.fsdecode(done.stdout).strip()
 
 
 def _run(command: str, data: bytes | None, *arguments: str) -> int:
     """Run a shell command as git runs pagers and editors. Ctrl-C is for that program while it runs."""
-    variables = {"LESS": "FRX", "LV": "-c", **inherited()}
-    stdin = None if data is None else subprocess.PIPE
-    with subprocess.Popen(["/bin/sh", "-c", command, command, *arguments], stdin=stdin, env=variables) as program:
+    child = ChildProcess(
+        ("/bin/sh", "-c", command, command, *arguments),
+        environment={"LESS": "FRX", "LV": "-c", **inherited()},
+        stdin=Stream.INHERITED if data is None else Stream.PIPE,
+        stdout=Stream.INHERITED,
+        stderr=Stream.INHERITED,
+        group=ProcessGroup.INHERITED,
+    )
+    with child.start_blocking() as program:
         usual = signal.signal(signal.SIGINT, signal.SIG_IGN)
         try:
             with suppress(BrokenPipeError):

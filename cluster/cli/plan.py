@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import shlex
 import signal
-import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -40,6 +39,12 @@ from cluster.cli.output import print_json
 from cluster.cli.plan_review import presented
 from cluster.cli.project_options import key_option, project_option
 from cluster.cli.review import Session
+from cluster.runtime.children import (
+    ChildProcess,
+    ProcessGroup,
+    Stream,
+    swoosh_command,
+)
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
 from swoosh.client.tasks import Excerpt
@@ -139,9 +144,14 @@ def _some_agent() -> str:
 def _planner(home: Home, name: str, options: Sequence[str]) -> Iterator[None]:
     """While the block lasts, a `swoosh up` runs that only plans for this goal."""
     say(f"`swoosh up` is not running, so {options[1]} is started for the planning alone.")
-    words = [sys.executable, "-P", "-m", "cluster", "up", str(home.top), *options, "--detach", "--plan-only", name]
+    up = ChildProcess(
+        swoosh_command("up", home.top, *options, "--detach", "--plan-only", name),
+        stdout=Stream.INHERITED,
+        stderr=Stream.INHERITED,
+        group=ProcessGroup.INHERITED,
+    )
     usual = signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
-    starting = subprocess.Popen(words, stdin=subprocess.DEVNULL)
+    starting = up.start_blocking()
     try:
         if code := starting.wait():
             raise click.exceptions.Exit(code)

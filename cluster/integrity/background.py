@@ -7,8 +7,8 @@ snapshot before, and stops if the bytes differ: its state is then not a valid co
 from __future__ import annotations
 
 import argparse
-import asyncio
 import sys
+from asyncio.subprocess import Process
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -18,6 +18,12 @@ import structlog
 from cluster.integrity.keep_history import keep
 from cluster.integrity.verify import Report, examine_projects, examine_replay, examine_state
 from cluster.runtime import exits
+from cluster.runtime.children import (
+    ChildProcess,
+    ProcessGroup,
+    Stream,
+    python_command,
+)
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.system import end_with_parent
 from cluster.storage.charts import packaged_chart
@@ -75,26 +81,19 @@ async def examine_in_background(target: Path, manifest: Manifest) -> str | None:
 
 async def _in_process(target: Path, module: str, *arguments: str) -> tuple[int, str, str]:
     """Run a module on ``target`` in another process. Returns its exit code, its output and the end of its error output;
-    1 if it cannot be started. The working directory makes sure that it runs the same code as this process."""
+    1 if it cannot be started."""
+    command = python_command(module, *arguments)
+    child = ChildProcess(command, stdout=Stream.PIPE, stderr=Stream.PIPE, group=ProcessGroup.INHERITED)
+    process: Process | None = None
     try:
-        process = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-m", module, *arguments),
-            cwd=Path(__file__).parents[2],
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.PIPE,
-        )
+        async with child.running() as process:
+            out, err = await process.communicate()
+            return await process.wait(), out.decode().strip(), err.decode()[-2000:]
     except OSError as error:
         return 1, "", str(error)
-    try:
-        out, err = await process.communicate()
     finally:
-        if process.returncode is None:
-            process.kill()
-            await process.wait()
-        if process.returncode:
+        if process and process.returncode:
             remove_copies(target.parent, process.pid)
-    assert process.returncode is not None
-    return process.returncode, out.decode().strip(), err.decode()[-2000:]
 
 
 def main(arguments: list[str]) -> int:

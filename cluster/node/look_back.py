@@ -8,11 +8,9 @@ nothing that they no longer have.
 from __future__ import annotations
 
 import asyncio
-import sys
-from asyncio.subprocess import PIPE, Process
+from asyncio.subprocess import Process
 from collections.abc import Iterator
-from contextlib import suppress
-from pathlib import Path
+from contextlib import AsyncExitStack
 from typing import Any
 
 import msgspec
@@ -20,6 +18,12 @@ import structlog
 
 from cluster.integrity.earlier_state import TOO_OLD, Answer, Continued, Earlier, Key, NotKept, Question, Step
 from cluster.raft.driver import Raft
+from cluster.runtime.children import (
+    ChildProcess,
+    ProcessGroup,
+    Stream,
+    python_command,
+)
 from cluster.runtime.clock import Clock, done_by
 from cluster.storage.history import LENGTH_BYTES, History, Mark, frame_of
 from cluster.storage.store import Store
@@ -90,24 +94,23 @@ class LookBack:
         return PastState(answer.at.index, project, answer.steps)
 
     async def _ask(self, question: Question) -> Answer:
-        """Put a question to a new process. The working directory makes sure that it runs the same code as this one."""
-        try:
-            process = await asyncio.create_subprocess_exec(
-                *(sys.executable, "-m", "cluster.integrity.earlier_state"),
-                cwd=Path(__file__).parents[2],
-                stdin=PIPE,
-                stdout=PIPE,
-            )
-        except OSError as error:
-            return NotKept(f"the process that computes the earlier state cannot be started: {error}")
-        try:
-            return await self._converse(process, question)
-        except (asyncio.IncompleteReadError, ConnectionError):
-            return NotKept("the process that computes the earlier state failed; the output of this node says why")
-        finally:
-            with suppress(ProcessLookupError):
-                process.kill()
-            await process.wait()
+        """Put a question to a new process."""
+        child = ChildProcess(
+            python_command("cluster.integrity.earlier_state"),
+            stdin=Stream.PIPE,
+            stdout=Stream.PIPE,
+            stderr=Stream.INHERITED,
+            group=ProcessGroup.INHERITED,
+        )
+        async with AsyncExitStack() as stack:
+            try:
+                process = await stack.enter_async_context(child.running())
+            except OSError as error:
+                return NotKept(f"the process that computes the earlier state cannot be started: {error}")
+            try:
+                return await self._converse(process, question)
+            except (asyncio.IncompleteReadError, ConnectionError):
+                return NotKept("the process that computes the earlier state failed; the output of this node says why")
 
     async def _converse(self, process: Process, question: Question) -> Answer:
         assert process.stdin is not None and process.stdout is not None

@@ -16,8 +16,6 @@ from cluster.runtime import system
 from cluster.runtime.clock import SystemClock, stand_still
 from cluster.runtime.together import until_one_ends
 
-SWOOSH = (sys.executable, "-m", "cluster")
-"""The command `swoosh` of this installation."""
 _FILES_MAX = 65_536
 _SWITCH_SECONDS = 0.0002
 _WORK_SECONDS = 0.02

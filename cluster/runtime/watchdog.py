@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -16,14 +15,18 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.runtime import system
+from cluster.runtime.children import (
+    PACKAGES,
+    ChildProcess,
+    Stream,
+    python_command,
+)
 from cluster.runtime.clock import SystemClock, stand_still
 
 MARK = "SWOOSH_WATCHDOG"
 """The environment variable by which the processes of one command are recognized."""
 GRACE_SECONDS = 4.0
 """How long a command has between SIGTERM and SIGKILL."""
-PACKAGES = Path(__file__).parents[2]
-"""Where `python -m cluster…` is started. In the user's repository, it could run the user's own package of that name."""
 _POLL_SECONDS = 0.05
 _WAIT = "read -r leader; read -r nothing; "
 
@@ -89,17 +92,16 @@ def stopping(folder: Path, held: Sequence[int] = ()) -> Iterator[Watchdog]:
     The child needs the watchdog's mark in the variable ``MARK``. The file descriptors ``held`` stay open until all its
     processes have ended, so a lock on one of them is held until then.
     """
-    script = '"$1" -m "$2" "$3" "$$" "$leader" || [ -z "$leader" ] || kill -s KILL -- "-$leader"'
-    with _running(script, (sys.executable, __name__, str(folder.absolute())), held) as watchdog:
+    script = '"$@" "$$" "$leader" || [ -z "$leader" ] || kill -s KILL -- "-$leader"'
+    with _running(script, python_command(__name__, folder.absolute()), held) as watchdog:
         yield watchdog
 
 
 @contextmanager
 def _running(script: str, arguments: Sequence[str], held: Sequence[int]) -> Iterator[Watchdog]:
-    with subprocess.Popen(
-        ("/bin/sh", "-c", _WAIT + script, "swoosh-watchdog", *arguments), cwd=PACKAGES, start_new_session=True,
-        pass_fds=held, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-    ) as shell:  # fmt: skip
+    words = ("/bin/sh", "-c", _WAIT + script, "swoosh-watchdog", *arguments)
+    # It may outlive this process, so it must not keep the user's folder in use.
+    with ChildProcess(words, folder=PACKAGES, stdin=Stream.PIPE, pass_fds=held).start_blocking() as shell:
         assert shell.stdin is not None
         try:
             yield Watchdog(str(shell.pid), shell.stdin.fileno())

@@ -18,6 +18,9 @@ from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
 from cluster.network.repositories import SCHEMES
+from cluster.runtime.children import (
+    ChildProcess,
+)
 from cluster.runtime.clock import Clock, done_by
 from cluster.worker.content import EXECUTABLE, FILE, SUBMODULE, SYMLINK, Entry
 from cluster.worker.corpus import Corpus
@@ -147,10 +150,15 @@ class Git:
         asked.write_bytes(send)
         with asked.open("rb") as stdin, printed.open("wb") as stdout, said.open("wb") as stderr:
             try:
-                process = await asyncio.create_subprocess_exec(
-                    *("git", *options, *words), cwd=place, env=variables, stdin=stdin, stdout=stdout, stderr=stderr,
-                    start_new_session=True, preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, limits),
-                )  # fmt: skip
+                process = await ChildProcess(
+                    ("git", *options, *words),
+                    folder=place,
+                    environment=variables,
+                    stdin=stdin,
+                    stdout=stdout,
+                    stderr=stderr,
+                    before_exec=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, limits),
+                ).start()
             except FileNotFoundError:
                 raise Unreachable("the program git is not installed") from None
         ended = asyncio.ensure_future(process.wait())

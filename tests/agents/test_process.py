@@ -14,8 +14,8 @@ from cluster.agents import process
 from cluster.agents.interfaces import Command
 from cluster.agents.policy.runs import Stop
 from cluster.agents.process import GAP, Output
+from cluster.runtime.children import PACKAGES
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.watchdog import PACKAGES
 
 linux = pytest.mark.skipif(sys.platform != "linux", reason="the test uses setsid and /proc")
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import random
 import subprocess
-import sys
 from collections.abc import Callable, Iterable
 from math import inf
 from pathlib import Path
@@ -24,6 +23,7 @@ from cluster.chaos.checker.recording import Journal, keep
 from cluster.chaos.faults import Fault
 from cluster.chaos.plan import Do, Minimum, Plan
 from cluster.chaos.result import Ending, Run
+from cluster.runtime.children import python_command
 from swoosh import wal
 from swoosh.hlc import HLC
 from swoosh.outcome import Code
@@ -178,7 +178,7 @@ def test_a_kept_run_is_judged_by_its_files_alone(chain: bytes, tmp_path: Path) -
     assert judged_again(tmp_path).ending is Ending.HELD
     with (tmp_path / HISTORY).open("ab") as file:
         file.write(msgspec.json.encode(replace(attempt(honest(chain), 2), key="vanished")) + b"\n")
-    command = [sys.executable, "-m", "chaos", "judge", str(tmp_path)]
+    command = python_command("chaos", "judge", tmp_path)
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == Ending.VIOLATED, done.stderr
     assert "atlas: acknowledged and lost: vanished at seq 2" in done.stdout

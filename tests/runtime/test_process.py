@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from cluster.runtime.children import python_command
 from cluster.runtime.process import resting
 
 HELPER = """
@@ -38,7 +39,7 @@ def test_a_program_run_when_idle_gives_way_from_its_first_line(tmp_path: Path) -
         "print(os.sched_getscheduler(0) == os.SCHED_IDLE, signal.getitimer(signal.ITIMER_PROF)[1] > 0, sys.argv[1:])\n"
         "sys.exit(3)\n"
     )
-    command = [sys.executable, "-m", "cluster.runtime.idle", "asks", "--its-own", "argument"]
+    command = python_command("cluster.runtime.idle", "asks", "--its-own", "argument")
     environment = {**os.environ, "PYTHONPATH": str(tmp_path)}
     found = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert (found.returncode, found.stdout) == (3, "True True ['--its-own', 'argument']\n"), found.stderr

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import subprocess
-import sys
 from pathlib import Path
 
 import msgspec
@@ -20,6 +19,7 @@ from chaos.simulation.run import Result, run
 from chaos.simulation.subjects import NODES
 from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import drive
+from cluster.runtime.children import python_command
 from swoosh import wal
 from swoosh.outcome import Accepted
 from swoosh.state import MergeQueue
@@ -30,7 +30,7 @@ PLANS = sorted((Path(__file__).parent / "plans").glob("*.yaml"))
 
 def simulate(*arguments: str, hash_seed: str = "0", **environment: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [sys.executable, "-m", "chaos.simulation", *arguments],
+        python_command("chaos.simulation", *arguments),
         env=os.environ | {"PYTHONHASHSEED": hash_seed, **environment},
         capture_output=True,
         text=True,

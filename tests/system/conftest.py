@@ -16,6 +16,7 @@ import pytest
 
 from chaos.live import LiveCluster, Program
 from cluster.chaos.programs import SWOOSH
+from cluster.runtime.children import PACKAGES
 from swoosh.client import Accepted
 
 Found = Callable[..., LiveCluster]
@@ -56,7 +57,7 @@ def found(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Found]:
     """Make clusters, with options of `swoosh init`; nothing is started. They end with the test."""
     made: list[LiveCluster] = []
 
-    def make(*options: str, nodes: int = 3, version: Path | None = None) -> LiveCluster:
+    def make(*options: str, nodes: int = 3, version: Path = PACKAGES) -> LiveCluster:
         directory = tmp_path_factory.mktemp("cluster") / "c"
         made.append(LiveCluster.create(directory, *options, nodes=nodes, version=version))
         return made[-1]

@@ -9,7 +9,6 @@ import asyncio
 import json
 import os
 import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import closing
@@ -26,6 +25,7 @@ from chaos.live.run import conduct, judged_again
 from cluster.chaos import report
 from cluster.chaos.programs import Unfit
 from cluster.chaos.result import Ending
+from cluster.runtime.children import python_command
 from swoosh.outcome import Code
 
 SEED = int(os.environ.get("SEED", "640715"))
@@ -69,7 +69,7 @@ async def _replays_to_the_same_bytes(home: Path) -> None:
 
 @pytest.mark.parametrize(("words", "code"), [((), 0), (("kill-everybody",), 2)])
 def test_without_a_plan_all_are_listed(words: tuple[str, ...], code: int) -> None:
-    command = [sys.executable, "-m", "chaos", "plans", *words]
+    command = python_command("chaos", "plans", *words)
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == code and "kill-leader" in done.stdout + done.stderr
 

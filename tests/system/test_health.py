@@ -117,7 +117,7 @@ async def test_with_a_node_of_a_release_without_checks(found, start, tmp_path, o
     except Unfit as reason:
         pytest.skip(str(reason))
     cluster = with_tokens(found(version=release))
-    cluster.commands[old] = ["env", "--chdir", str(release)]
+    cluster.versions[old] = release
     await moved_cluster(cluster)
     balancer = start(Haproxy.of_nodes(tmp_path, cluster.endpoints))
     assert "settings_differ" not in await cluster.report(old)

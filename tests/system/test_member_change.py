@@ -13,6 +13,7 @@ from chaos.live import LiveCluster, swoosh
 from chaos.live.tools import unpacked
 from cluster import config
 from cluster.chaos.programs import Unfit, free_base_port
+from cluster.runtime.children import PACKAGES
 from cluster.security import certificates, secret_files
 from cluster.security.tls import PeerName
 
@@ -127,26 +128,26 @@ async def test_a_change_is_refused_while_a_member_runs_an_older_release(found, t
         old = unpacked(RELEASE_0_7_0, tmp_path / "old")
     except Unfit as reason:
         pytest.skip(str(reason))
-    cluster, older = found(version=old), ["env", "--chdir", str(old)]
+    cluster = found(version=old)
 
-    async def restart(command):
+    async def restart(version):
         assert await asyncio.to_thread(cluster.stop, "node-3") == 0
-        cluster.commands["node-3"] = command
+        cluster.versions["node-3"] = version
         cluster.start("node-3")
 
     async def is_linked():
         reports = [await cluster.report(node) for node in ("node-1", "node-2")]
         return all(peer["reachable"] for report in reports for peer in report["consensus"]["peers"])
 
-    cluster.commands["node-3"] = older
+    cluster.versions["node-3"] = old
     await started(cluster)
     assert "Upgrade every node" in change(cluster, "node-1", exits=1)
-    await restart([])
+    await restart(PACKAGES)
     await cluster.ready()
     assert cluster.order("upgrade", "activate").returncode == 0
-    await restart(older)
+    await restart(old)
     await cluster.wait_for("the older release to connect", is_linked)
     assert "node-3 runs an older release" in change(cluster, "node-1", exits=1)
-    await restart([])
+    await restart(PACKAGES)
     await cluster.ready()
     assert "The members are node-1." in change(cluster, "node-1", exits=0)

@@ -52,7 +52,7 @@ def new(tmp_path: Path) -> Path:
 
 
 def install(cluster: LiveCluster, node: str, version: Path) -> None:
-    cluster.commands[node] = ["env", "--chdir", str(version)]
+    cluster.versions[node] = version
 
 
 async def replace(cluster: LiveCluster, node: str, version: Path) -> None:
@@ -66,7 +66,7 @@ async def replace(cluster: LiveCluster, node: str, version: Path) -> None:
 async def upgrade(cluster: LiveCluster, version: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     """`swoosh upgrade` of the later version."""
     words = ("upgrade", *arguments, *cluster.addressed("admin" if "activate" in arguments else ""), "-o", "json")
-    return await asyncio.to_thread(swoosh, *words, cwd=version)
+    return await asyncio.to_thread(swoosh, *words, version=version)
 
 
 async def pause_by_its_new_name(cluster: LiveCluster) -> Accepted | Refused:
@@ -120,7 +120,7 @@ async def test_nodes_get_another_statechart_one_by_one(found: Found, old: Path, 
     agreed = await cluster.agreed()
     assert {report["chart_hash"] for report in agreed.reports.values()} == {next_chart().hash}
     assert [await asyncio.to_thread(cluster.stop, node) for node in cluster.nodes] == [0, 0, 0]
-    verified = swoosh("verify", cluster.home(second), "--replay", cwd=new)
+    verified = swoosh("verify", cluster.home(second), "--replay", version=new)
     assert verified.returncode == 0, verified.stdout + verified.stderr
 
 

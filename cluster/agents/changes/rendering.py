@@ -6,7 +6,6 @@ also sends the agents' heartbeats, so it only waits for the result. The process 
 
 from __future__ import annotations
 
-import asyncio
 import signal
 import sys
 from collections.abc import Iterator
@@ -17,6 +16,11 @@ import msgspec
 
 from cluster.agents.changes.lines import Source
 from cluster.agents.changes.rows import Section, Side, mark_changed_words, sections, sides
+from cluster.runtime.children import (
+    ChildProcess,
+    Stream,
+    python_command,
+)
 
 FILE_SECONDS, JOB_SECONDS = 3.0, 8.0
 """The processor time for the colours of one file, and of all files of a job. What is left stays without colours."""
@@ -46,22 +50,12 @@ async def render(job: Job) -> bytes:
     """
     if job.is_quick:
         return _encoded(job)
-    pipe = asyncio.subprocess.PIPE
-    # -P: the working folder is the user's project, whose modules must not take the place of ours.
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, "-P", "-m", __name__, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True
-    )
-    try:
-        printed, said = await process.communicate(msgspec.msgpack.encode(job))
-    finally:
-        if process.returncode is None:
-            with suppress(ProcessLookupError):
-                process.kill()
-            await process.wait()
-    if process.returncode:
-        why = said.decode(errors="replace").strip().rpartition("\n")[2] or f"exit code {process.returncode}"
+    child = ChildProcess(python_command(__name__), stdin=Stream.PIPE, stdout=Stream.PIPE, stderr=Stream.PIPE)
+    done = await child.run(msgspec.msgpack.encode(job))
+    if done.returncode:
+        why = done.stderr.decode(errors="replace").strip().rpartition("\n")[2] or f"exit code {done.returncode}"
         raise OSError(f"the lines could not be laid out ({why}); `swoosh task diff` shows them")
-    return printed
+    return done.stdout
 
 
 def _encoded(job: Job) -> bytes:

@@ -6,12 +6,10 @@ credentials apply. A command never asks questions, has a time limit, and is stop
 
 from __future__ import annotations
 
-import asyncio
 import os
 import re
-import signal
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile, gettempdir
@@ -19,7 +17,12 @@ from typing import IO
 
 from cluster.agents.credentials import HELD
 from cluster.agents.interfaces import RepositoryError
-from cluster.runtime.clock import SystemClock, done_by
+from cluster.runtime.children import (
+    ChildProcess,
+    ProcessGroup,
+    StopMethod,
+)
+from cluster.runtime.clock import SystemClock, within
 
 QUIET = {"GIT_TERMINAL_PROMPT": "0", "GIT_EDITOR": "true", "LC_ALL": "C.UTF-8", "LANGUAGE": ""}
 """Git's messages are in English, and hooks can print any character."""
@@ -250,24 +253,26 @@ async def _start_and_wait(printed: IO[bytes], git: Git, words: tuple[str, ...], 
     with TemporaryFile() as asked, TemporaryFile() as said:
         asked.write(send.encode(errors="surrogateescape"))
         asked.seek(0)
-        process = await asyncio.create_subprocess_exec(
-            *git.wrapper, "git", *_CONFIGURED, *login, *words, cwd=git.folder, env=variables | secret,
-            start_new_session=not git.keeps_terminal, stdin=asked, stdout=printed, stderr=said,
-        )  # fmt: skip
-        ended = asyncio.ensure_future(process.wait())
-        try:
-            if not await done_by(clock, clock.monotonic() + seconds, ended):
+        child = ChildProcess(
+            (*git.wrapper, "git", *_CONFIGURED, *login, *words),
+            folder=git.folder,
+            environment=variables | secret,
+            stdin=asked,
+            stdout=printed,
+            stderr=said,
+            group=ProcessGroup.INHERITED if git.keeps_terminal else ProcessGroup.OWN_SESSION,
+        )
+        # SIGTERM lets git and its hooks tidy up, so that nothing changes after this.
+        async with child.running(StopMethod.TERMINATE_GROUP) as process:
+            try:
+                code = await within(clock, seconds, process.wait())
+            except TimeoutError:
                 raise GitError(
                     f"git {_name(words)} was stopped after {seconds:g} s; {_text(said)[-_SAID_CHARS:]}".strip("; \n")
-                )
-        finally:
-            if not ended.done():  # let git and its hooks tidy up, so that nothing changes after this
-                with suppress(ProcessLookupError):
-                    (os.kill if git.keeps_terminal else os.killpg)(process.pid, signal.SIGTERM)
-                await ended
-        if ended.result() > 1 and not _text(said) and not os.fstatvfs(said.fileno()).f_bavail:  # git could not say why
+                ) from None
+        if code > 1 and not _text(said) and not os.fstatvfs(said.fileno()).f_bavail:  # git could not say why
             raise GitError(f"git {_name(words)}: the disk of {gettempdir()} is full; free some disk space")
-        return ended.result(), _text(said)
+        return code, _text(said)
 
 
 def _failure(words: tuple[str, ...], code: int, said: str) -> GitError:

@@ -6,13 +6,16 @@ ends, even if it is killed.
 
 from __future__ import annotations
 
-import asyncio
 import shutil
-from asyncio.subprocess import DEVNULL, PIPE
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing
 
 from cluster.agents.policy.text import short_line
+from cluster.runtime.children import (
+    ChildProcess,
+    StopMethod,
+    Stream,
+)
 
 _TOOLS = (
     ("systemd-inhibit", "--what=sleep:idle", "--who=SWOOSH", "--why=Agents are at work", "cat"),
@@ -32,17 +35,10 @@ async def keep_awake(say: Callable[[str], None]) -> None:
 
 async def _run(words: tuple[str, ...]) -> str:
     """Run the tool. Returns why it has ended."""
-    process = await asyncio.create_subprocess_exec(
-        *words, stdin=PIPE, stdout=DEVNULL, stderr=PIPE, start_new_session=True
-    )
-    assert process.stdin is not None and process.stderr is not None
-    try:
-        said = await process.stderr.read()
-    except asyncio.CancelledError:
-        with suppress(ProcessLookupError):
-            process.terminate()  # it may still wait for the system's answer, and not have started `cat`
-        raise
-    finally:
-        process.stdin.close()
+    # It needs the signal, because it may still wait for the system's answer, and not have started `cat`.
+    async with ChildProcess(words, stdin=Stream.PIPE, stderr=Stream.PIPE).running(StopMethod.TERMINATE) as process:
+        assert process.stdin is not None and process.stderr is not None
+        with closing(process.stdin):
+            said = await process.stderr.read()
         await process.wait()
     return f"{words[0]}: {short_line(said.decode(errors='replace')) or f'exit code {process.returncode}'}"

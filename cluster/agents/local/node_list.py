@@ -7,7 +7,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.runtime.process import SWOOSH
+from cluster.runtime.children import (
+    PACKAGES,
+    swoosh_command,
+)
 from swoosh.errors import UNREADABLE
 
 SUMMARY = "cluster.json"
@@ -49,9 +52,9 @@ class NodeList(NamedTuple):
         return tuple(node.http for node in self.nodes)
 
 
-def serve_command(config: Path) -> tuple[str, ...]:
-    """Return the command that runs the node with this configuration file."""
-    return (*SWOOSH, "serve", "--config", str(config))
+def serve_command(config: Path, packages: Path = PACKAGES) -> tuple[str, ...]:
+    """Return the command that runs the node with this configuration file, and the version in ``packages``."""
+    return swoosh_command("serve", "--config", config, packages=packages)
 
 
 class _Row(msgspec.Struct):

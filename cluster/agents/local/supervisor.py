@@ -14,9 +14,14 @@ from pathlib import Path
 from cluster.agents.forges.registry import TOKEN_VARIABLES
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.workspace.resources import shortage
+from cluster.runtime.children import (
+    PACKAGES,
+    ChildProcess,
+    Stream,
+)
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.exits import ExitCode
-from cluster.runtime.watchdog import PACKAGES, Watchdog, killing
+from cluster.runtime.watchdog import Watchdog, killing
 
 STOP_SECONDS = 15.0
 QUICK_SECONDS, QUICK_ENDS_MAX = 10.0, 3
@@ -141,11 +146,15 @@ async def _start(service: Service, watchdog: Watchdog) -> asyncio.subprocess.Pro
     if log and log.exists() and log.stat().st_size > LOG_BYTES_MAX:
         log.replace(log.with_suffix(".log.1"))
     variables = {name: value for name, value in os.environ.items() if name not in TOKEN_VARIABLES}
-    with log.open("ab") if log else nullcontext() as file:
-        return await asyncio.create_subprocess_exec(
-            *service.command, stdin=asyncio.subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True,
-            preexec_fn=lambda: watchdog.watch(os.getpid()), cwd=PACKAGES, env={**variables, **service.variables},
-        )  # fmt: skip
+    with log.open("ab") if log else nullcontext(Stream.INHERITED) as output:
+        return await ChildProcess(
+            service.command,
+            folder=PACKAGES,  # so that it does not depend on the folder in which the user has started it
+            environment={**variables, **service.variables},
+            stdout=output,
+            stderr=output,
+            before_exec=lambda: watchdog.watch(os.getpid()),
+        ).start()
 
 
 def _last_reason(log: Path) -> str:

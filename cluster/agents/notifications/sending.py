@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import re
-import sys
-from asyncio.subprocess import DEVNULL, PIPE
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from importlib.util import find_spec
 from urllib.parse import unquote
 
 from cluster.agents.policy.reports.notifications import Message
 from cluster.agents.policy.scrubbing import Scrubber
 from cluster.agents.policy.text import short_line
+from cluster.runtime.children import (
+    ChildProcess,
+    Stream,
+    python_command,
+)
 from cluster.runtime.clock import Clock, within
-from cluster.runtime.watchdog import PACKAGES
 
 SEND_SECONDS = 60.0
 
@@ -55,17 +55,10 @@ async def send(url: str, message: Message, clock: Clock) -> None:
 
 
 async def _run(request: Mapping[str, object], clock: Clock) -> None:
+    child = ChildProcess(python_command(f"{__package__}.apprise_process"), stdin=Stream.PIPE, stdout=Stream.PIPE)
     try:
-        process = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-m", f"{__package__}.apprise_process"),
-            stdin=PIPE, stdout=PIPE, stderr=DEVNULL, cwd=PACKAGES, start_new_session=True,
-        )  # fmt: skip
-        try:
+        async with child.running() as process:
             said, _ = await within(clock, SEND_SECONDS, process.communicate(json.dumps(request).encode()))
-        finally:
-            with suppress(ProcessLookupError):
-                process.kill()
-            await process.wait()
     except OSError as error:  # a TimeoutError is one too
         raise SendFailed(str(error)) from None
     if process.returncode:

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import shutil
 import stat
 from contextlib import suppress
 from pathlib import Path
-from subprocess import DEVNULL
 
 from cluster.runtime import system
+from cluster.runtime.children import (
+    ChildProcess,
+    ProcessGroup,
+    StopMethod,
+)
 
 
 def copy_into(folder: Path, name: str, checkout: Path) -> bool:
@@ -49,16 +52,9 @@ async def copy_tree(origin: str, target: Path) -> None:
     Raises:
         OSError: not all was copied.
     """
-    process = await asyncio.create_subprocess_exec(
-        *system.tree_copier(), "--", origin, target, stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL
-    )
-    try:
-        if await process.wait():
-            raise OSError(f"{origin} cannot be copied to {target}")
-    finally:
-        with suppress(ProcessLookupError):
-            process.kill()
-        await process.wait()
+    copied = await ChildProcess((*system.tree_copier(), "--", origin, target), group=ProcessGroup.INHERITED).run()
+    if copied.returncode:
+        raise OSError(f"{origin} cannot be copied to {target}")
 
 
 def make_accessible(folder: Path, *, files: bool = False) -> None:
@@ -93,10 +89,6 @@ async def delete(*folders: Path) -> None:
 
 
 async def _remove(folders: tuple[Path, ...]) -> bool:
-    process = await asyncio.create_subprocess_exec(
-        "rm", "-rf", "--", *folders, stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL, start_new_session=True
-    )
-    try:
-        return await process.wait() == 0
-    finally:
-        await process.wait()  # also when cancelled: the next workspace may get the same folder
+    # It finishes even if this is cancelled, because the next workspace may get the same folder.
+    removed = await ChildProcess(("rm", "-rf", "--", *folders)).run(stop=StopMethod.LET_FINISH)
+    return removed.returncode == 0

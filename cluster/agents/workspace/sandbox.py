@@ -6,7 +6,6 @@ program that asks a service outside, such as Docker or systemd, to act for it. S
 
 from __future__ import annotations
 
-import asyncio
 import os
 import shutil
 import sys
@@ -15,7 +14,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum, auto
 from pathlib import Path
-from subprocess import DEVNULL, PIPE
 
 from cluster.agents.credentials import HELD
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
@@ -30,6 +28,11 @@ from cluster.agents.workspace.python_path import STARTUP
 from cluster.agents.workspace.records import Record, Records
 from cluster.agents.workspace.source import Source
 from cluster.runtime import system
+from cluster.runtime.children import (
+    ChildProcess,
+    ProcessGroup,
+    Stream,
+)
 from swoosh.hashing import digest_hex
 
 FORGE_VARIABLES = (*TOKEN_VARIABLES, "SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPASS")
@@ -92,11 +95,10 @@ async def _why_unavailable() -> str | None:
         return "it needs Linux; run SWOOSH in a container or a virtual machine"
     if shutil.which("bwrap") is None:
         return "bubblewrap is not installed; install it, for example with `sudo apt install bubblewrap`"
-    process = await asyncio.create_subprocess_exec(*isolated(["true"]), stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE)
-    _, said = await process.communicate()
-    if process.returncode == 0:
+    trial = await ChildProcess(isolated(["true"]), stderr=Stream.PIPE, group=ProcessGroup.INHERITED).run()
+    if trial.returncode == 0:
         return None
-    why = tail(said.decode(errors="replace"), 1)
+    why = tail(trial.stderr.decode(errors="replace"), 1)
     return f"bubblewrap does not work here ({why}); allow it to create user namespaces"
 
 
