@@ -23,8 +23,7 @@ from chaos.workload import receipts
 from chaos.workload.solo import Solo, the_chart
 from cluster import config
 from cluster.agents.forges.documents import Document
-from cluster.agents.forges.forge_type import ForgeType
-from cluster.agents.forges.registry import FORGES
+from cluster.agents.forges.webhooks import WEBHOOK_READERS, WebhookReader
 from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plans.model import PlanError
 from cluster.agents.policy.plans.validation import validate
@@ -192,7 +191,7 @@ def _configuration() -> list[bytes]:
     ]
 
 
-def _event(forge: ForgeType, data: bytes) -> object:
+def _event(forge: WebhookReader, data: bytes) -> object:
     return forge.read_event(Document(lenient.parse(data)))
 
 
@@ -283,7 +282,7 @@ PARSERS = {
         _signed_body, lambda: [msgspec.msgpack.encode(receipts.receipt("parser", COMMIT, COMMIT))]
     ),
     "trusted key": Parser(_text(lambda text: parse_trust([text])), lambda: [b"ab" * 32 + b"=agent"], (ValueError,)),
-    **{f"issue at {name}": Parser(partial(_event, forge), _issues) for name, forge in FORGES.items()},
+    **{f"issue at {name}": Parser(partial(_event, forge), _issues) for name, forge in WEBHOOK_READERS.items()},
 }
 
 

@@ -22,9 +22,7 @@ from cluster.agents.interfaces import Command
 from cluster.agents.policy.runs import Exit, Stop
 from cluster.agents.policy.text import CHARS, LINES, tail
 from cluster.runtime import system
-from cluster.runtime.children import (
-    ChildProcess,
-)
+from cluster.runtime.children import ChildProcess
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.watchdog import GRACE_SECONDS, MARK, ProcessTree, stopping
 

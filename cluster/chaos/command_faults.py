@@ -22,10 +22,7 @@ from cluster.chaos.leftovers import Command, Record
 from cluster.chaos.nodes import Nodes
 from cluster.chaos.plan import Do, Step
 from cluster.cli.node_survey import ASK_SECONDS
-from cluster.runtime.children import (
-    ChildProcess,
-    StopMethod,
-)
+from cluster.runtime.children import ChildProcess, StopMethod
 from cluster.runtime.together import end_all
 from swoosh import text
 

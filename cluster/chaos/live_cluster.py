@@ -14,14 +14,12 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
-from cluster.agents.local.node_list import SUMMARY, NodeList, serve_command
 from cluster.chaos.nodes import Nodes
 from cluster.chaos.programs import Program, Trouble, free_base_port, ordered, swoosh
 from cluster.cli.keys import RECIPIENTS
 from cluster.cli.keys import replace as replace_file
-from cluster.runtime.children import (
-    PACKAGES,
-)
+from cluster.network.node_list import SUMMARY, NodeList, serve_command
+from cluster.runtime.children import PACKAGES
 from cluster.security import secret_files
 from swoosh.client import Client, Key
 

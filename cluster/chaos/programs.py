@@ -16,14 +16,7 @@ from typing import Any
 
 from cluster.agents.workspace.ports import FIRST as FIRST_WORKSPACE_PORT
 from cluster.cli.init import PEER_PORT_OFFSET
-from cluster.runtime.children import (
-    PACKAGES,
-    BlockingProcess,
-    ChildProcess,
-    ProcessGroup,
-    Stream,
-    swoosh_command,
-)
+from cluster.runtime.children import PACKAGES, BlockingProcess, ChildProcess, ProcessGroup, Stream, swoosh_command
 from cluster.runtime.watchdog import killing
 
 SWOOSH = swoosh_command()

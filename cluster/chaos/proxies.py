@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.local.node_list import SUMMARY, NodeList
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.programs import LOOPBACK
 from cluster.network.closing import close_port
+from cluster.network.node_list import SUMMARY, NodeList
 
 CHUNK = 64 * 1024
 _Link = tuple[str, str]

@@ -144,7 +144,7 @@ class _Commands(click.Group):
         return command.get_short_help_str(80) if command else ""
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        if cmd_name not in self.list_commands(ctx):
+        if cmd_name not in _COMMANDS or not find_spec(_COMMANDS[cmd_name]):
             return None
         found: click.Command = getattr(import_module(_COMMANDS[cmd_name]), cmd_name.replace("-", "_"))
         return found

@@ -15,13 +15,13 @@ from pathlib import Path
 from typing import Any
 
 from cluster import config
-from cluster.agents.local.node_list import SUMMARY
 from cluster.cli.init import CERTIFICATE_LIFE, CLOCK_SLACK, PEER_PORT_OFFSET, summary, write_secrets
 from cluster.cli.keys import RECIPIENTS, replace
 from cluster.config import Address, Misconfigured, format_address
 from cluster.config.editing import with_keys
 from cluster.config.reader import read, read_toml
 from cluster.integrity import store_files
+from cluster.network.node_list import SUMMARY
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.durable import DRAFT, sync_names, sync_tree
 from cluster.runtime.randomness import SystemEntropy

@@ -10,7 +10,6 @@ from functools import partial
 from pathlib import Path
 
 from cluster.agents.local import dev_record
-from cluster.agents.local.node_list import SUMMARY, NodeList
 from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.project import activate_chart
 from cluster.agents.local.supervisor import Restarts, Service, ServiceFailed, Supervisor, pid_file, recording_pid
@@ -18,9 +17,8 @@ from cluster.agents.local.throwaway import drop_swoosh_variables, remove_abandon
 from cluster.cli import dev_folder
 from cluster.cli.local_cluster import LocalServer
 from cluster.cli.node_survey import ASK_SECONDS, common_leader, survey_of
-from cluster.runtime.children import (
-    swoosh_command,
-)
+from cluster.network.node_list import SUMMARY, NodeList
+from cluster.runtime.children import swoosh_command
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import end_in_order, until_one_ends
 from cluster.runtime.watchdog import stopping

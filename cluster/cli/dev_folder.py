@@ -12,11 +12,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 from cluster.agents.connecting import RUNNING_LOCK
-from cluster.agents.local.node_list import SUMMARY, NodeList
 from cluster.agents.local.node_ports import FIRST_PORT, free_base_port, ports_of, write_ports
 from cluster.agents.names import is_held
 from cluster.cli.init import KEY_ROLES, WINDOWS, Plan, create, renew_license, window_settings
 from cluster.cli.local_cluster import PEOPLE, LocalServer
+from cluster.network.node_list import SUMMARY, NodeList
 from cluster.runtime.clock import Clock
 from cluster.runtime.durable import sync_tree
 from cluster.runtime.randomness import SystemEntropy

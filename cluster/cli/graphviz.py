@@ -4,11 +4,7 @@ from __future__ import annotations
 
 import subprocess
 
-from cluster.runtime.children import (
-    ChildProcess,
-    ProcessGroup,
-    Stream,
-)
+from cluster.runtime.children import ChildProcess, ProcessGroup, Stream
 
 DRAW_SECONDS = 60.0
 

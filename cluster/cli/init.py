@@ -36,7 +36,6 @@ import msgspec
 from click.core import ParameterSource
 
 from cluster import config
-from cluster.agents.local.node_list import SUMMARY
 from cluster.cli.errors import in_one_line, run
 from cluster.cli.messages import fail, say
 from cluster.cli.options import FILE, FOLDER
@@ -45,6 +44,7 @@ from cluster.config import Address, Config
 from cluster.http.peer_app import LOG
 from cluster.integrity import restore, store_files
 from cluster.integrity.restore import Source
+from cluster.network.node_list import SUMMARY
 from cluster.network.outbound import PeerHttp, Unreachable
 from cluster.network.peer_calls import Misunderstood
 from cluster.network.ports import is_taken

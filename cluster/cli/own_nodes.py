@@ -12,13 +12,7 @@ from cluster.agents.connecting import OwnNodes, temporary_endpoints
 from cluster.agents.home import Home
 from cluster.agents.local.files import commands_lock
 from cluster.agents.names import hold, is_held, is_shared, wait_for_lock
-from cluster.runtime.children import (
-    PACKAGES,
-    BlockingProcess,
-    ChildProcess,
-    Stream,
-    python_command,
-)
+from cluster.runtime.children import PACKAGES, BlockingProcess, ChildProcess, Stream, python_command
 from cluster.runtime.clock import stand_still
 from swoosh.client import ClientError
 from swoosh.client.local_reads import LocalReads

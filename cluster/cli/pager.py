@@ -10,11 +10,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from cluster.agents.git.command import inherited
-from cluster.runtime.children import (
-    ChildProcess,
-    ProcessGroup,
-    Stream,
-)
+from cluster.runtime.children import ChildProcess, ProcessGroup, Stream
 
 _NOT_FOUND = 127
 """The exit code of a shell that does not find a command."""

@@ -39,12 +39,7 @@ from cluster.cli.output import print_json
 from cluster.cli.plan_review import presented
 from cluster.cli.project_options import key_option, project_option
 from cluster.cli.review import Session
-from cluster.runtime.children import (
-    ChildProcess,
-    ProcessGroup,
-    Stream,
-    swoosh_command,
-)
+from cluster.runtime.children import ChildProcess, ProcessGroup, Stream, swoosh_command
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
 from swoosh.client.tasks import Excerpt

@@ -13,7 +13,7 @@ from urllib.parse import unquote
 from msgspec.structs import replace
 
 from cluster.agents.forges.documents import Document
-from cluster.agents.forges.registry import FORGES
+from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.event import Event
 from cluster.from_whoosh.parts import PARTS, PartName
@@ -115,7 +115,7 @@ def _ingest(_: Whoosh, __: int, ___: str, said: _Said) -> Event:
 
 
 def _webhook(whoosh: Whoosh, now_ms: int, _: str, said: _Said) -> Event | None:
-    event = FORGES["gitea"].read_event(Document(said))
+    event = WEBHOOK_READERS["gitea"].read_event(Document(said))
     if briefs.is_brief(event):
         inputs = councils.created(briefs.project_of(event), briefs.brief(whoosh, now_ms, event)).inputs
         where = issues.repositories(said)

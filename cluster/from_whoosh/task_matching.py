@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Hashable, Iterator, Sequence
 
+from cluster.agents.plans.brief import plan_of
 from cluster.from_whoosh.legacy import ListedTask
-from cluster.worker.brief import plan_of
 from swoosh.task_ids import task_id
 
 _Key = Callable[[ListedTask], Hashable]

@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 from aiohttp import web
 
-from cluster.agents.forges.registry import FORGES
+from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import responses
 from cluster.http.rate import charge_caller
 from cluster.http.request import LIMITS, NODE, stream_body
@@ -130,10 +130,10 @@ async def verify_webhook(request: web.Request, forge: str, take: Callable[[bytes
         Malformed: the body is too slow, or ``take`` refuses it.
         Ended: too many requests came.
     """
-    node, name = request.app[NODE], FORGES[forge].dialect.name
+    node, name = request.app[NODE], WEBHOOK_READERS[forge].name
     config, key = node.config, f"issues.{forge}_secret"
     secrets = [config.issues.secrets.get(forge, ""), config.whoosh.gitea_secret if forge == "gitea" else ""]
-    seals = [FORGES[forge].seal(secret, request.headers) for secret in secrets if secret]
+    seals = [WEBHOOK_READERS[forge].seal(secret, request.headers) for secret in secrets if secret]
     if not seals:
         charge_caller(request, "")
         do = f"an operator sets {key} of every node to the secret of the webhook"

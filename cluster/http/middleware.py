@@ -12,7 +12,7 @@ import hmac
 import structlog
 from aiohttp import web
 
-from cluster.agents.forges.registry import FORGES
+from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import access, health, hosts, key_readers, page, parameters, responses, transition, views
 from cluster.http.fatal_errors import stop_if_fatal
 from cluster.http.rate import charge, client_address, delay_refusals
@@ -26,7 +26,7 @@ from swoosh.errors import Corrupt, Malformed
 from swoosh.outcome import Code, Refused
 from swoosh.proposal import DEFAULT_PROJECT
 
-_WEBHOOKS = {f"/webhooks/{forge}" for forge in FORGES}
+_WEBHOOKS = {f"/webhooks/{forge}" for forge in WEBHOOK_READERS}
 SERVED_COLD = frozenset({"/health", "/members", "/health/live", "/metrics", views.SESSION, *_WEBHOOKS, *page.PATHS})
 """Served before the node has caught up; all other routes are refused until then. Forges send each event only once, so
 their webhooks are accepted and wait."""

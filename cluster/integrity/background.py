@@ -18,12 +18,7 @@ import structlog
 from cluster.integrity.keep_history import keep
 from cluster.integrity.verify import Report, examine_projects, examine_replay, examine_state
 from cluster.runtime import exits
-from cluster.runtime.children import (
-    ChildProcess,
-    ProcessGroup,
-    Stream,
-    python_command,
-)
+from cluster.runtime.children import ChildProcess, ProcessGroup, Stream, python_command
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.system import end_with_parent
 from cluster.storage.charts import packaged_chart

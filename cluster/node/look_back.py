@@ -18,12 +18,7 @@ import structlog
 
 from cluster.integrity.earlier_state import TOO_OLD, Answer, Continued, Earlier, Key, NotKept, Question, Step
 from cluster.raft.driver import Raft
-from cluster.runtime.children import (
-    ChildProcess,
-    ProcessGroup,
-    Stream,
-    python_command,
-)
+from cluster.runtime.children import ChildProcess, ProcessGroup, Stream, python_command
 from cluster.runtime.clock import Clock, done_by
 from cluster.storage.history import LENGTH_BYTES, History, Mark, frame_of
 from cluster.storage.store import Store

@@ -15,12 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.runtime import system
-from cluster.runtime.children import (
-    PACKAGES,
-    ChildProcess,
-    Stream,
-    python_command,
-)
+from cluster.runtime.children import PACKAGES, ChildProcess, Stream, python_command
 from cluster.runtime.clock import SystemClock, stand_still
 
 MARK = "SWOOSH_WATCHDOG"

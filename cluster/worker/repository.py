@@ -18,9 +18,7 @@ from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
 from cluster.network.repositories import SCHEMES
-from cluster.runtime.children import (
-    ChildProcess,
-)
+from cluster.runtime.children import ChildProcess
 from cluster.runtime.clock import Clock, done_by
 from cluster.worker.content import EXECUTABLE, FILE, SUBMODULE, SYMLINK, Entry
 from cluster.worker.corpus import Corpus

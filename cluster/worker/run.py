@@ -21,7 +21,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from cluster.worker.brief import NoPlan, Plan, plan_of
+from cluster.agents.plans.brief import NoPlan, Plan, plan_of
 from cluster.worker.common import LOOK_SECONDS, Done, GaveUp, Step, Wait, in_window, unless_held
 from cluster.worker.corpus import Corpus, Missing
 from swoosh import canonical

@@ -2,12 +2,13 @@
 
 import asyncio
 import json
+import sys
 from types import SimpleNamespace
 
 import pytest
 
 from cluster.agents.home import Home, Membership
-from cluster.agents.local import node_list, nodes, supervisor
+from cluster.agents.local import nodes, supervisor
 from cluster.agents.local.delivery import Deliverer
 from cluster.agents.local.files import listen_file
 from cluster.agents.local.forge_use import ForgeOptions, ForgeUse
@@ -37,7 +38,7 @@ def local_nodes(tmp_path, monkeypatch, program, said, **how):
     node = {"id": "node-1", "http": "http://localhost:1", "peer": "localhost:2", "config": "node.toml"}
     (tmp_path / "cluster.json").write_text(json.dumps({"cluster_id": "c", "nodes": [node]}))
     script(tmp_path / "python", program)
-    monkeypatch.setattr(node_list, "SWOOSH", [str(tmp_path / "python")])
+    monkeypatch.setattr(sys, "executable", str(tmp_path / "python"))
     restarts = supervisor.Restarts(pause_seconds=0.01, **how)
     return nodes.LocalNodes(tmp_path / "cluster.json", SystemClock(), said.append, restarts=restarts)
 

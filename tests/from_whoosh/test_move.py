@@ -14,6 +14,7 @@ import pytest
 from aiohttp import web
 from click.testing import CliRunner, Result
 
+from cluster.agents.plans.brief import plan_of
 from cluster.cli import main
 from cluster.from_whoosh import golden
 from cluster.from_whoosh.simulated import Behaviour, Whoosh, application
@@ -22,7 +23,6 @@ from cluster.providers import lenient
 from cluster.providers.whoosh_settings import Whoosh as Settings
 from cluster.runtime.clock import SystemClock
 from cluster.security.bearer_tokens import Access
-from cluster.worker.brief import plan_of
 from swoosh import limits
 from tests.from_whoosh.conftest import ATLAS, issue
 from tests.helpers import web as helper

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.worker.brief import NoPlan, plan_of
+from cluster.agents.plans.brief import NoPlan, plan_of
 from swoosh.inputs import check_names
 
 TITLES = st.lists(st.text("abc XYZ\u00e9\u65e5,.", min_size=1, max_size=20).map(str.strip), min_size=1, max_size=8)

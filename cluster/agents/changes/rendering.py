@@ -16,11 +16,7 @@ import msgspec
 
 from cluster.agents.changes.lines import Source
 from cluster.agents.changes.rows import Section, Side, mark_changed_words, sections, sides
-from cluster.runtime.children import (
-    ChildProcess,
-    Stream,
-    python_command,
-)
+from cluster.runtime.children import ChildProcess, Stream, python_command
 
 FILE_SECONDS, JOB_SECONDS = 3.0, 8.0
 """The processor time for the colours of one file, and of all files of a job. What is left stays without colours."""

@@ -16,8 +16,8 @@ from cluster.agents.forges.base import (
     reviews,
 )
 from cluster.agents.forges.documents import Document
-from cluster.agents.forges.forge_type import ForgeType, IssueEvent
-from cluster.agents.forges.github_style import GitHubStyleClient, author_of, comment_of, issue_event, quoted_lines
+from cluster.agents.forges.forge_type import ForgeType
+from cluster.agents.forges.github_style import GitHubStyleClient, author_of, comment_of, quoted_lines
 from cluster.agents.forges.http import Dialect, Rejected
 from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
 from cluster.agents.forges.policy.branch_rules import BranchRules, RulesForbidden, Unread
@@ -35,7 +35,6 @@ from cluster.agents.forges.policy.items import (
     ReviewKind,
     Reviews,
 )
-from cluster.security.webhook_seals import HexSignature, Seal
 from swoosh.state import ForgeKind, PullState
 
 _WRITERS = ("write", "admin", "owner")
@@ -295,7 +294,7 @@ def _review_comments(items: list[Document], review: Document) -> list[ReviewComm
 
 
 class GiteaType(ForgeType):
-    """See ``ForgeType``. Webhooks: https://docs.gitea.com/usage/repository/webhooks"""
+    """Describes the addresses and tokens of Gitea. See ``ForgeType``."""
 
     kind, client = ForgeKind.GITEA, Gitea
     dialect = Dialect(
@@ -310,23 +309,6 @@ class GiteaType(ForgeType):
     token_variables = ("GITEA_TOKEN", "FORGEJO_TOKEN")
     host_variables = ("GITEA_HOST", "FORGEJO_HOST")
     login_folders = ("tea",)
-    event_header = "X-Gitea-Event"
 
     def recognizes(self, headers: Mapping[str, str], body: Document) -> bool:
         return bool(body["version"]) or "Only signed in user" in body["message"].text
-
-    def seal(self, secret: str, headers: Mapping[str, str]) -> Seal:
-        return HexSignature(secret, headers, "X-Gitea-Signature")
-
-    def read_event(self, body: Document) -> IssueEvent:
-        """Gitea sends the rights of the author or of the sender with the repository, but does not say which label
-        changed. After its first event, only people with rights can change the labels of an issue."""
-        event, action = issue_event(body), body["action"].cleaned
-        labels = frozenset() if action == "label_cleared" else event.labels  # that event still lists the old ones
-        hides_label = action in ("label_updated", "label_cleared")
-        return event._replace(
-            labels=labels,
-            is_member=event.sender == event.author != "" and body["repository"]["permissions"]["push"].value is True,
-            put_on=labels if hides_label and "" != event.sender != event.author != "" else frozenset(),
-            hides_label=hides_label,
-        )

@@ -20,9 +20,9 @@ from cluster.agents.forges.base import (
     reviews,
 )
 from cluster.agents.forges.documents import Document
-from cluster.agents.forges.forge_type import ForgeType, IssueEvent, Run, label_names
+from cluster.agents.forges.forge_type import ForgeType, Run
 from cluster.agents.forges.github_checks import check_runs
-from cluster.agents.forges.github_style import GitHubStyleClient, comment_of, issue_event, quoted_lines
+from cluster.agents.forges.github_style import GitHubStyleClient, comment_of, quoted_lines
 from cluster.agents.forges.http import Dialect, Rejected
 from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
 from cluster.agents.forges.policy.branch_rules import BranchRules, RulesForbidden, Unread
@@ -41,7 +41,6 @@ from cluster.agents.forges.policy.items import (
     Reviews,
 )
 from cluster.agents.policy.text import short_line
-from cluster.security.webhook_seals import HexSignature, Seal
 from swoosh.state import ForgeKind
 
 API_VERSION = "2022-11-28"
@@ -318,7 +317,7 @@ def _review_comment(item: Document, review: Document, resolved: set[str]) -> Rev
 
 
 class GitHubType(ForgeType):
-    """See ``ForgeType``. Webhooks: https://docs.github.com/en/webhooks/webhook-events-and-payloads#issues"""
+    """Describes the addresses and tokens of GitHub. See ``ForgeType``."""
 
     kind, client = ForgeKind.GITHUB, GitHub
     dialect = Dialect(
@@ -341,7 +340,6 @@ class GitHubType(ForgeType):
     git_user = "x-access-token"
     program, program_variables = "gh", {"GH_NO_UPDATE_NOTIFIER": "1"}
     login_folders, login_variables = ("gh", "hub"), ("GH_CONFIG_DIR",)
-    event_header = "X-GitHub-Event"
 
     def hosted_api(self, host: str) -> str:
         return f"https://api.{host}"
@@ -361,16 +359,3 @@ class GitHubType(ForgeType):
 
     async def login_token(self, host: str, run: Run) -> str | None:
         return await run("auth", "token", "--hostname", host) or None
-
-    def seal(self, secret: str, headers: Mapping[str, str]) -> Seal:
-        return HexSignature(secret, headers, "X-Hub-Signature-256", prefix="sha256=")
-
-    def read_event(self, body: Document) -> IssueEvent:
-        """GitHub says what the author is to the repository. It names somebody else as the sender of a `labeled` event
-        only if that person has rights."""
-        event = issue_event(body)
-        is_put_on = body["action"].cleaned == "labeled" and "" != event.sender != event.author != ""
-        return event._replace(
-            is_member=body["issue"]["author_association"].cleaned in ("OWNER", "MEMBER", "COLLABORATOR"),
-            put_on=label_names([body["label"]], "name") if is_put_on else frozenset(),
-        )

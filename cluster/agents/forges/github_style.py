@@ -8,7 +8,6 @@ from datetime import UTC, datetime
 
 from cluster.agents.forges.base import ForgeClient, number_in
 from cluster.agents.forges.documents import GHOST, Document
-from cluster.agents.forges.forge_type import IssueEvent, label_names
 from cluster.agents.forges.http import Query
 from cluster.agents.forges.interface import NotFound
 from cluster.agents.forges.policy.items import CheckState, Comment, ForgeCheck, Issue, Pull, Repository
@@ -180,21 +179,3 @@ def quoted_lines(diff_hunk: str, count: int = 1) -> str:
     rows = [each for each in diff_hunk.rstrip("\n").split("\n")[1:] if not each.startswith("\\")]
     other_side = "+" if rows and rows[-1].startswith("-") else "-"
     return "\n".join([each[1:] for each in rows if not each.startswith(other_side)][-count:])
-
-
-def issue_event(body: Document) -> IssueEvent:
-    """A webhook about an issue, without what it says about rights."""
-    issue, action = body["issue"], body["action"].cleaned
-    author, sender = (each["login"].cleaned or each["username"].cleaned for each in (issue["user"], body["sender"]))
-    return IssueEvent(
-        issue=issue.members,
-        number=issue["number"].cleaned,
-        labels=label_names(issue["labels"].objects, "name"),
-        is_open=issue["state"].cleaned != "closed" and action not in ("closed", "deleted", "transferred"),
-        is_reopened=action == "reopened",
-        author=author,
-        sender=sender,
-        is_member=False,
-        put_on=frozenset(),
-        repository=body["repository"].members,
-    )

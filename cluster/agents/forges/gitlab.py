@@ -21,7 +21,7 @@ from cluster.agents.forges.base import (
     reviews,
 )
 from cluster.agents.forges.documents import GHOST, Document
-from cluster.agents.forges.forge_type import ForgeType, IssueEvent, Run, label_names
+from cluster.agents.forges.forge_type import ForgeType, Run
 from cluster.agents.forges.gitlab_checks import GitLabChecks
 from cluster.agents.forges.http import Dialect, ForgeHttp, Query, Rejected
 from cluster.agents.forges.interface import Forbidden, ForgeAddress, NotFound
@@ -43,7 +43,6 @@ from cluster.agents.forges.policy.items import (
 )
 from cluster.agents.forges.policy.job_logs import failed_script
 from cluster.runtime.clock import Clock
-from cluster.security.webhook_seals import Seal, SharedToken, StandardSignature, is_signing_token
 from swoosh.state import ForgeKind, PullState
 
 _DEVELOPER = 30
@@ -359,7 +358,7 @@ def _authorization(token: str) -> dict[str, str]:
 
 
 class GitLabType(ForgeType):
-    """See ``ForgeType``. Webhooks: https://docs.gitlab.com/user/project/integrations/webhook_events"""
+    """Describes the addresses and tokens of GitLab. See ``ForgeType``."""
 
     kind, client = ForgeKind.GITLAB, GitLab
     dialect = Dialect(
@@ -376,8 +375,6 @@ class GitLabType(ForgeType):
     host_variables = ("GITLAB_HOST", "GL_HOST", "GITLAB_URI")
     program, program_variables = "glab", {"GLAB_CHECK_UPDATE": "false"}
     login_folders, login_variables = ("glab-cli",), ("GLAB_CONFIG_DIR",)
-    event_header, issue_events = "X-Gitlab-Event", ("Issue Hook", "Confidential Issue Hook")
-    address_members = ("git_http_url", "web_url", "git_ssh_url")
 
     def repository_path(self, path: str) -> str:
         return f"/projects/{quote(path, safe='')}"
@@ -396,28 +393,3 @@ class GitLabType(ForgeType):
         token = await run(*words, host)
         is_for_host = token and (host == self.public_host or token != await run(*words, "no-such-host.invalid"))
         return token if is_for_host else None
-
-    def seal(self, secret: str, headers: Mapping[str, str]) -> Seal:
-        if is_signing_token(secret):
-            return StandardSignature(secret, headers)
-        return SharedToken(secret, headers, "X-Gitlab-Token")
-
-    def read_event(self, body: Document) -> IssueEvent:
-        """GitLab gives the author only as a number, and no rights. Guests may label their own issues while they create
-        them; later changes of labels need rights."""
-        issue, sender = body["object_attributes"], body["user"]
-        name, action = sender["username"].cleaned, issue["action"].cleaned
-        changes = body["changes"]["labels"] if action == "update" else Document()
-        is_own = sender["id"].cleaned == issue["author_id"].cleaned != ""
-        return IssueEvent(
-            issue=issue.members,
-            number=issue["iid"].cleaned,
-            labels=label_names([*body["labels"].objects, *issue["labels"].objects], "title"),
-            is_open=issue["state"].cleaned != "closed" and action != "close",
-            is_reopened=action == "reopen",
-            author=name if is_own else "",
-            sender=name,
-            is_member=is_own and bool(changes.members),
-            put_on=label_names(changes["current"].objects, "title") - label_names(changes["previous"].objects, "title"),
-            repository=body["project"].members,
-        )

@@ -6,10 +6,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.runtime.children import (
-    ChildProcess,
-    Stream,
-)
+from cluster.runtime.children import ChildProcess, Stream
 from cluster.runtime.clock import Clock, within
 
 PROGRAM_SECONDS = 20.0

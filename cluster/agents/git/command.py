@@ -17,11 +17,7 @@ from typing import IO
 
 from cluster.agents.credentials import HELD
 from cluster.agents.interfaces import RepositoryError
-from cluster.runtime.children import (
-    ChildProcess,
-    ProcessGroup,
-    StopMethod,
-)
+from cluster.runtime.children import ChildProcess, ProcessGroup, StopMethod
 from cluster.runtime.clock import SystemClock, within
 
 QUIET = {"GIT_TERMINAL_PROMPT": "0", "GIT_EDITOR": "true", "LC_ALL": "C.UTF-8", "LANGUAGE": ""}

@@ -11,11 +11,7 @@ from collections.abc import Callable
 from contextlib import closing
 
 from cluster.agents.policy.text import short_line
-from cluster.runtime.children import (
-    ChildProcess,
-    StopMethod,
-    Stream,
-)
+from cluster.runtime.children import ChildProcess, StopMethod, Stream
 
 _TOOLS = (
     ("systemd-inhibit", "--what=sleep:idle", "--who=SWOOSH", "--why=Agents are at work", "cat"),

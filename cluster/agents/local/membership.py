@@ -15,7 +15,6 @@ from msgspec.structs import replace
 from cluster.agents.connecting import is_stopped
 from cluster.agents.copies import original_of, record_identity, refuse_copy
 from cluster.agents.home import Home, Membership
-from cluster.agents.local.node_list import SUMMARY, NodeList
 from cluster.agents.local.node_ports import choose_base_port, ports_of, reserve, taken, write_ports
 from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.pinned_key import keeping_pin, tls_variables
@@ -26,6 +25,7 @@ from cluster.agents.page.address import token_file as page_token_file
 from cluster.agents.policy.startup.start import Rights
 from cluster.agents.receipts.registry import read_identities
 from cluster.agents.receipts.trust import ADMIN, MERGING_ROLES
+from cluster.network.node_list import SUMMARY, NodeList
 from cluster.network.repositories import place
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.security.key_tokens import claimed_key, token_for

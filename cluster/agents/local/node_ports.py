@@ -12,8 +12,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.agents.home import Home, cache_folder
-from cluster.agents.local.node_list import SUMMARY, NodeList
 from cluster.agents.local.server import Server
+from cluster.network.node_list import SUMMARY, NodeList
 from cluster.network.ports import is_taken
 from cluster.runtime.durable import new_file
 from swoosh import canonical

@@ -7,10 +7,10 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from cluster.agents.connecting import RUNNING_LOCK
-from cluster.agents.local.node_list import NodeList, serve_command
 from cluster.agents.local.sharing import Address, local_endpoint, node_variables
 from cluster.agents.local.supervisor import Restarts, Service, Supervisor
 from cluster.agents.names import wait_for_lock
+from cluster.network.node_list import NodeList, serve_command
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import until_one_ends
 

@@ -14,11 +14,7 @@ from pathlib import Path
 from cluster.agents.forges.registry import TOKEN_VARIABLES
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.workspace.resources import shortage
-from cluster.runtime.children import (
-    PACKAGES,
-    ChildProcess,
-    Stream,
-)
+from cluster.runtime.children import PACKAGES, ChildProcess, Stream
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.watchdog import Watchdog, killing

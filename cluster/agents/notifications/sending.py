@@ -11,11 +11,7 @@ from urllib.parse import unquote
 from cluster.agents.policy.reports.notifications import Message
 from cluster.agents.policy.scrubbing import Scrubber
 from cluster.agents.policy.text import short_line
-from cluster.runtime.children import (
-    ChildProcess,
-    Stream,
-    python_command,
-)
+from cluster.runtime.children import ChildProcess, Stream, python_command
 from cluster.runtime.clock import Clock, within
 
 SEND_SECONDS = 60.0

@@ -9,11 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.runtime import system
-from cluster.runtime.children import (
-    ChildProcess,
-    ProcessGroup,
-    StopMethod,
-)
+from cluster.runtime.children import ChildProcess, ProcessGroup, StopMethod
 
 
 def copy_into(folder: Path, name: str, checkout: Path) -> bool:

@@ -28,11 +28,7 @@ from cluster.agents.workspace.python_path import STARTUP
 from cluster.agents.workspace.records import Record, Records
 from cluster.agents.workspace.source import Source
 from cluster.runtime import system
-from cluster.runtime.children import (
-    ChildProcess,
-    ProcessGroup,
-    Stream,
-)
+from cluster.runtime.children import ChildProcess, ProcessGroup, Stream
 from swoosh.hashing import digest_hex
 
 FORGE_VARIABLES = (*TOKEN_VARIABLES, "SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPASS")

@@ -11,7 +11,7 @@ from weakref import WeakValueDictionary
 
 from aiohttp import web
 
-from cluster.agents.forges.registry import FORGES
+from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import health
 from cluster.http.access import authorise
 from cluster.http.whoosh import agents, councils, ingest, projects, reading, tasks, teams, unserved, webhooks
@@ -43,7 +43,7 @@ def routes() -> list[web.RouteDef]:
         web.post("/api/v1/tasks/{id}/claim", tasks.post_claim),
         web.post("/api/v1/tasks/{id}/complete", tasks.post_complete),
         web.post("/api/v1/tasks/{id}/review", tasks.post_review),
-        *(web.post(f"/webhooks/{forge}", webhooks.post_webhook) for forge in FORGES),
+        *(web.post(f"/webhooks/{forge}", webhooks.post_webhook) for forge in WEBHOOK_READERS),
         web.get("/api/v1/teams/{id}", teams.get_team),
         web.get("/api/v1/teams/{id}/activity", teams.get_activity, allow_head=False),
         web.post("/api/v1/teams/{id}/submissions", teams.post_submission),

@@ -6,7 +6,7 @@ from http import HTTPStatus
 
 from aiohttp import web
 
-from cluster.agents.forges.forge_type import IssueEvent
+from cluster.agents.forges.webhooks import IssueEvent
 from cluster.http import responses
 from cluster.http.request import NODE, deadline
 from cluster.http.whoosh import adapter, councils, issues, projects

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from cluster.agents.forges.registry import FORGES
+from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.agents.issues.policy.issue_tasks import id_in_project, issue_task_id
 from cluster.network.repositories import place
 from cluster.node.node import Node
@@ -16,7 +16,7 @@ from swoosh.removed_tasks import has_source
 from swoosh.state import BoardTask, ProjectRegions
 from swoosh.task_ids import task_id
 
-_ADDRESSES = tuple(dict.fromkeys(name for forge in FORGES.values() for name in forge.address_members))
+_ADDRESSES = tuple(dict.fromkeys(name for forge in WEBHOOK_READERS.values() for name in forge.address_members))
 """Members of a repository."""
 
 

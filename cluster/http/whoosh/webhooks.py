@@ -27,8 +27,7 @@ import structlog
 from aiohttp import web
 
 from cluster.agents.forges.documents import Document
-from cluster.agents.forges.forge_type import IssueEvent
-from cluster.agents.forges.registry import FORGES
+from cluster.agents.forges.webhooks import WEBHOOK_READERS, IssueEvent
 from cluster.agents.issues.policy.issue_tasks import (
     CLOSED,
     REOPENED,
@@ -81,7 +80,7 @@ async def post_webhook(request: web.Request) -> web.Response:
     """Let the board follow an issue: TASKS_ADDED, TASK_EDITED, TASK_DROPPED or TASK_REOPENED. PROJECT_CREATED for a
     Design Brief in Gitea."""
     name = request.path.rpartition("/")[2]
-    forge = FORGES[name]
+    forge = WEBHOOK_READERS[name]
     is_about_issue = request.headers.get(forge.event_header, "") in forge.issue_events
     check_media(request, responses.JSON)
     body = bytearray()

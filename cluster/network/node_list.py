@@ -1,4 +1,4 @@
-"""Reads ``cluster.json``, the file in which `swoosh init` lists the nodes of a cluster."""
+"""Reads ``cluster.json``, the file in which `swoosh init` lists the nodes of a cluster and their addresses."""
 
 from __future__ import annotations
 
@@ -7,10 +7,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.runtime.children import (
-    PACKAGES,
-    swoosh_command,
-)
+from cluster.runtime.children import PACKAGES, swoosh_command
 from swoosh.errors import UNREADABLE
 
 SUMMARY = "cluster.json"
