@@ -10,42 +10,10 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cache
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parent.parent
-NOT_COMMITTED = re.compile(
-    r"\.git|\.venv|\..*_cache|\.hypothesis|__pycache__|.*\.egg-info|build|dist|data|out|my-cluster"
-)
-
-
-@dataclass(frozen=True, slots=True)
-class Source:
-    """One Python file: its path from the root of the repository, its text, its syntax tree."""
-
-    path: str
-    text: str
-    tree: ast.Module
-
-
-@cache
-def sources(*folders: str) -> tuple[Source, ...]:
-    """Every Python file below the folders, parsed once."""
-    found = []
-    for folder in folders:
-        found += [parsed(path) for path in sorted((ROOT / folder).rglob("*.py"))]
-    return tuple(found)
-
-
-@cache
-def parsed(path: Path) -> Source:
-    text = path.read_text(encoding="utf-8")
-    return Source(path.relative_to(ROOT).as_posix(), text, ast.parse(text, path))
-
-
-def product() -> tuple[Source, ...]:
-    return sources("swoosh", "cluster")
+from tests.helpers.source_tree import Source, committed, nodes, product, sources
 
 
 def everything() -> tuple[Source, ...]:
@@ -55,22 +23,6 @@ def everything() -> tuple[Source, ...]:
 def core() -> Iterator[Source]:
     """The pure core: all of swoosh/ but the SDK, which is there to do I/O."""
     return (source for source in sources("swoosh") if not source.path.startswith("swoosh/client/"))
-
-
-@cache
-def committed() -> tuple[tuple[str, str], ...]:
-    """Path and text of every text file that belongs to the repository, the lock file left out."""
-    found = []
-    tops = [each for each in ROOT.iterdir() if not NOT_COMMITTED.fullmatch(each.name)]
-    for path in sorted([*tops, *(path for top in tops for path in top.rglob("*"))]):
-        relative = path.relative_to(ROOT)
-        if not path.is_file() or relative.name == "uv.lock" or any(map(NOT_COMMITTED.fullmatch, relative.parts)):
-            continue
-        try:
-            found.append((relative.as_posix(), path.read_text(encoding="utf-8")))
-        except UnicodeDecodeError:
-            continue  # an image, a recorded log
-    return tuple(found)
 
 
 def demand(offences: Iterable[str], advice: str) -> None:
@@ -90,12 +42,6 @@ def dotted(node: ast.expr) -> str:
             return f"{dotted(function)}()"
         case _:
             return "?"
-
-
-@cache
-def nodes(tree: ast.AST) -> tuple[ast.AST, ...]:
-    """Every node of a tree, walked once for all rules."""
-    return tuple(ast.walk(tree))
 
 
 @cache
@@ -524,6 +470,32 @@ def test_the_sdk_knows_values_only() -> None:
 # --- readability ------------------------------------------------------------------------------------------------------
 
 
+def test_no_module_imports_a_test_module() -> None:
+    """Otherwise one test file cannot be changed, moved or deleted without reading the others."""
+    demand(imports_of_tests(everything()), "move what they share to tests/helpers/, or to a module beside the tests")
+
+
+def imports_of_tests(found: Iterable[Source]) -> Iterator[str]:
+    return (
+        f"{source.path}:{line}: {name}"
+        for source in found
+        for line, name in imported(source.tree)
+        if re.match(r"tests\.(?:\w+\.)*test_", name)
+    )
+
+
+def test_the_packages_of_the_agent_layer_import_nothing() -> None:
+    """Importing a module runs each ``__init__.py`` above it, which the import contracts do not take into account."""
+    found = (
+        f"{source.path}:{node.lineno}: {ast.unparse(node)}"
+        for source in sources("cluster/agents")
+        if source.path.endswith("/__init__.py")
+        for node in nodes(source.tree)
+        if isinstance(node, ast.Import | ast.ImportFrom)
+    )
+    demand(found, "import from the module itself, so that a node can load a policy without its drivers")
+
+
 def test_every_module_says_what_it_is() -> None:
     found = (source.path for source in everything() if source.text.strip() and ast.get_docstring(source.tree) is None)
     demand(found, "open with a docstring: what the module is, what it must never do, why it is shaped so")
@@ -604,6 +576,18 @@ def planted(text: str) -> Source:
 def test_a_second_place_is_noticed(thing: str, text: str) -> None:
     place = next(place for place in PLACES if place.thing == thing)
     assert list(offences([planted(text)], place.names))
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "from tests.test_tidy import ROOT",
+        "from tests.http import test_webhooks",
+        "import tests.agents.git.test_command",
+    ],
+)
+def test_an_import_of_a_test_module_is_noticed(text: str) -> None:
+    assert list(imports_of_tests([planted(text)]))
 
 
 @pytest.mark.parametrize(

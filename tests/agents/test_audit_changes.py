@@ -9,12 +9,11 @@ from chaos.workload.receipts import KEYS, identity, message, receipt
 from cluster.agents.git.change_id import fingerprints
 from cluster.agents.git.command import Git
 from cluster.agents.policy.commits.change_trailer import ChangeName
-from cluster.agents.receipts.audit import Demands, audit
 from cluster.agents.receipts.change_format import signed_receipt
-from cluster.agents.receipts.comparing import compare
 from cluster.agents.receipts.history import read_history
 from cluster.agents.receipts.store import ReceiptStore
 from cluster.agents.receipts.text import audit_lines
+from tests.helpers.audits import audited
 from tests.helpers.workspaces import COMMIT, user
 
 pytestmark = pytest.mark.system
@@ -33,12 +32,6 @@ async def tasks(user):
     user.sh("git reset -q --hard; git tag start")
     await ReceiptStore(user.top).add_merges([each.merged for each in tasks.values()], KEYS["helper"].sign_statement)
     return tasks
-
-
-async def audited(user, *revisions, **demands):
-    history = await read_history(user.top, revisions or ["HEAD~..HEAD"])
-    comparison = await compare(user.top, history, all_merges=False)
-    return audit(history, {KEYS["admin"].principal: None}, Demands(**demands), comparison)
 
 
 def shown(found):

@@ -14,25 +14,14 @@ from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.reports.report import RunRecord, report_lines
 from swoosh.state import TaskRules
 from tests.helpers.merging import sure
-from tests.helpers.rewriting import Rewriting
+from tests.helpers.rewriting import has_receipt, story
 from tests.helpers.worker_world import Killed
+
+__all__ = ["story"]
 
 pytestmark = pytest.mark.system
 
 extended = pytest.mark.extended
-
-
-@pytest.fixture
-async def story(tmp_path, monkeypatch):
-    monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    story = Rewriting(tmp_path)
-    await story.rules()
-    return story
-
-
-def has_receipt(story, commit=TARGET):
-    return "Swoosh-Receipt" in story.atlas.git("log", "-1", "--format=%B", commit)
 
 
 @extended

@@ -5,8 +5,8 @@ import pytest
 
 from chaos.simulation.agents import history_bugs as bugs
 from chaos.simulation.agents.truth import Guarantee
-from tests.agents.test_following import story
 from tests.helpers.random_history import RandomHistory, Violated
+from tests.helpers.rewriting import story
 
 __all__ = ["story"]
 

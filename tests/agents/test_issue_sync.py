@@ -14,24 +14,11 @@ from swoosh import limits
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
 from tests.helpers.forge_servers.server import reply_of
-from tests.helpers.issue_site import COMMIT, MERGE, Site
+from tests.helpers.issue_site import COMMIT, MERGE, Site, followed, site
+
+__all__ = ["followed", "site"]
 
 SECRET = "ghp_" + "a1B" * 12
-
-
-@pytest.fixture
-def site(request):
-    with Site(getattr(request, "param", GitHubServer)) as made:
-        yield made
-
-
-@pytest.fixture
-def followed(site):
-    """Issue 1, by a member, is a task, and a helper runs."""
-    site.labelled()
-    site.start()
-    site.wait(15)
-    return site
 
 
 both_forges = pytest.mark.parametrize("site", [GitHubServer, GitLabServer], indirect=True)

@@ -1,103 +1,28 @@
 """Agents wait for a cluster that is away, do not race for a task, and wake only if there is work."""
 
 import asyncio
-from contextlib import asynccontextmanager
-from functools import partial
 from itertools import count
-from types import SimpleNamespace
 
 import pytest
 
-from chaos.workload.steer import drive
 from cluster.agents.interfaces import Identity
 from cluster.agents.policy.attempts.availability import ERRORS_UNTIL_BLAMED
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner.idle import IDLE_SECONDS, IdleAgents
 from cluster.agents.runner.memory import Memory
-from cluster.agents.runner.pool import Agent, Options, Pool, Result, Shared
+from cluster.agents.runner.pool import Result, Shared
 from cluster.agents.runner.sleep import SleepDetector
 from cluster.agents.runner.status import Activity
-from cluster.runtime.clock import ManualClock, SystemClock
+from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import end_all
 from swoosh.budgets import next_day_ms
 from swoosh.client import Accepted, Board, Refused, Unavailable, Unknown
 from swoosh.outcome import Code
 from swoosh.state import AttemptCause, AttemptRole, Budget, Usage
+from tests.agents.runner.pools import Taker, add, idle, new_world, running, takers
 from tests.helpers.scripts import until
-from tests.helpers.worker_world import PROJECT, World, sdk
-
-
-class Hasty(SystemClock):
-    """A clock on which no pause takes time."""
-
-    def __init__(self):
-        self.slept = []
-
-    async def sleep(self, seconds):
-        self.slept.append(seconds)
-        await super().sleep(0)
-
-
-class Taker(Agent):
-    """Takes any open task of the board, and is then busy until ``release`` is set."""
-
-    role = AttemptRole.WORK
-    got = None
-    release = None
-    reads = 0
-
-    def wanted(self, board):
-        return self.pool.shared.offers(board).claimable
-
-    async def take(self, task, board):
-        self.got = task
-        if self.release is not None:
-            await self.release.wait()
-        return Result.SUBMITTED
-
-
-def add(world, *names):
-    world.solo.propose("TASKS_ADDED", {"tasks": [{"id": name, "title": name} for name in names]})
-    assert names[0] in world.regions.tasks.entries
-
-
-def new_world(tasks):
-    world = World()
-    world.busy = False
-    drive(world.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
-    if tasks:
-        add(world, *(f"t{number}" for number in range(tasks)))
-    return world
-
-
-def takers(size, said, shortage=None, once=True, world=None, shared=None):
-    repository, no_pauses = SimpleNamespace(shortage=lambda: shortage), SimpleNamespace(random=lambda: 0.0)
-    launcher = SimpleNamespace(name="ada")
-    pool = Pool(launcher, repository, Options(once=once), Hasty(), no_pauses, said.append, shared=shared, examiner=None)
-    client = sdk(world or new_world(20), "alice")
-    return [Taker(Identity("ada", f"ada-{place}"), client, PROJECT, pool) for place in range(size)]
-
-
-@asynccontextmanager
-async def running(agents):
-    """Run agents that stay at the first task that they take, and count their reads."""
-
-    def counted(agent, read):
-        agent.reads += 1
-        return read()
-
-    for agent in agents:
-        agent.release, agent.connection.snapshot = asyncio.Event(), partial(counted, agent, agent.connection.snapshot)
-    runs = [asyncio.ensure_future(agent.run()) for agent in agents]
-    try:
-        yield
-    finally:
-        await end_all(runs)
-
-
-def idle(pool):
-    return pool.idle[AttemptRole.WORK].agents
+from tests.helpers.worker_world import PROJECT, sdk
 
 
 async def test_the_agents_of_a_process_take_different_tasks():

@@ -11,7 +11,7 @@ from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner.presence import announced
 from cluster.runtime.together import end_all
 from swoosh.state import AttemptCause
-from tests.agents.test_pool import idle, new_world, running, takers
+from tests.agents.runner.pools import idle, new_world, running, takers
 from tests.helpers import worker_world
 from tests.helpers.charts import released_chart
 from tests.helpers.merging import sure

@@ -8,24 +8,11 @@ from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.revert.reverter import Reverter
 from cluster.agents.take.outstanding import outstanding
 from cluster.agents.workspace.repository import GitRepository
-from swoosh.state import Delivery
-from tests.helpers.forge_team import LINES, read, team
+from tests.helpers.forge_team import LINES, plan, read, subjects, team
 from tests.helpers.merging import sure
 from tests.helpers.worker_world import PROJECT
 
 __all__ = ["team"]
-
-
-async def plan(team, **after):
-    """Turn stacks on, and add tasks. `parser` is there already."""
-    sure(await team.board().set_delivery(Delivery("github", stacks=True)))
-    sure(
-        await team.board().add([{"id": name, "title": f"Write {name}", "after": each} for name, each in after.items()])
-    )
-
-
-def subjects(team, request):
-    return team.log(f"main..{request.branch}", "%s")
 
 
 async def claims(team):

@@ -21,7 +21,7 @@ from tests.helpers.gits import Repository
 from tests.helpers.merging import sure
 from tests.helpers.scripted_claude import script
 from tests.helpers.scripts import Story
-from tests.test_tidy import ROOT
+from tests.helpers.source_tree import ROOT
 
 pytestmark = pytest.mark.system
 

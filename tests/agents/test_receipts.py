@@ -14,51 +14,21 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from msgspec.structs import replace
 
-from chaos.workload.receipts import KEYS, NAMES, approval, identity, message, receipt
+from chaos.workload.receipts import KEYS, approval, identity, receipt
 from cluster.agents.policy.rules import LOWERED
-from cluster.agents.receipts.audit import MERGER_EMAIL, Demands, History, audit, work_of
+from cluster.agents.receipts.audit import MERGER_EMAIL, work_of
 from cluster.agents.receipts.evidence import with_evidence
-from cluster.agents.receipts.format import Commit, Identity, parse_commit, with_receipt
+from cluster.agents.receipts.format import Identity, parse_commit, with_receipt
 from cluster.agents.receipts.text import audit_lines
-from cluster.agents.receipts.trust import parse_trust
 from cluster.agents.receipts.writing import evidence_of, without_secrets
 from swoosh.state import BoardTask, EvidenceRun, Finding
+from tests.agents.receipts.commits import ADMIN, BASE, GOOD, OTHER, TREE, WORK, audited, commit, faults, having, merge
 
-BASE, WORK, TREE, OTHER = (digit * 40 for digit in "1234")
-GOOD = receipt("parser", WORK, TREE)
-ADMIN = KEYS["admin"].principal
 SAMPLE = Path(__file__).with_name("receipt-v1.txt")
-
-
-def commit(text, tree=TREE, parents=(), email="pat@example.org"):
-    return Commit(
-        hashlib.sha256(repr((text, tree, parents)).encode()).hexdigest()[:40], tree, parents, email, text.encode()
-    )
-
-
-def merge(content=GOOD, *, tree=TREE, parents=(BASE, WORK), signer="helper"):
-    return commit(message(content, tree, list(parents), signer), tree, parents, MERGER_EMAIL)
-
-
-def audited(*commits, trust=(ADMIN,), cut=(), **demands):
-    """The audit of these commits, newest first."""
-    history = History([commits[0].id], {each.id: each for each in commits}, cut)
-    return audit(history, parse_trust(trust), Demands(**demands))
-
-
-def faults(*commits, **options):
-    return [each.code for each in audited(*commits, **options).faults]
 
 
 def shown(found):
     return "\n".join(audit_lines(found, all_others=False))
-
-
-def having(content=GOOD, **entries):
-    """The receipt with other entries in the places of these names."""
-    return replace(
-        content, identities=tuple(entries.get(*each) for each in zip(NAMES, content.identities, strict=True))
-    )
 
 
 def approved(*names, reason="", **changes):

@@ -8,7 +8,7 @@ from cluster.agents.receipts.format import Certificate, Identity
 from swoosh import delegation, principal, statements
 from swoosh.client import Key
 from swoosh.proposal import CLUSTER
-from tests.agents.test_receipts import WORK, audited, faults, having, merge
+from tests.agents.receipts.commits import WORK, audited, faults, having, merge
 
 LETTER = Key.from_seed(b"letter".ljust(32))
 INVITATION = delegation.invitation("grace", ["operator", "registrar"], PROJECT)

@@ -23,9 +23,8 @@ from swoosh.client.task_index import IndexedTasks
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.removed_tasks import remains
 from swoosh.state import BoardTask, Dependency, Goal, MergeQueue, ProjectUsage, PullRequest, TaskRules
-from tests.agents.test_issue_sync import followed, site
-from tests.agents.test_sync import DONE, desk, empty, item, plan_of
-from tests.helpers.issue_site import COMMIT, MERGE
+from tests.helpers.issue_site import COMMIT, MERGE, followed, site
+from tests.helpers.plan_sync import DONE, desk, empty, item, plan_of
 from tests.helpers.removal import remove_finished
 
 __all__ = ["desk", "empty", "followed", "site"]

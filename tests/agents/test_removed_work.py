@@ -13,11 +13,10 @@ from cluster.agents.revert.request import revert_task
 from cluster.agents.take.outstanding import outstanding
 from cluster.agents.take.taker import Request
 from cluster.agents.target.reset import TargetResetter
-from tests.agents.test_following import has_receipt, story
-from tests.agents.test_pull_stacks import plan, subjects
-from tests.helpers.forge_team import LINES, team
+from tests.helpers.forge_team import LINES, plan, subjects, team
 from tests.helpers.merging import sure
 from tests.helpers.removal import remove_finished
+from tests.helpers.rewriting import has_receipt, story
 
 pytestmark = pytest.mark.system
 

@@ -3,19 +3,15 @@
 import json
 
 import pytest
-from cryptography.hazmat.primitives import serialization
-from cryptography.hazmat.primitives.asymmetric import ec
 
 from cluster.agents.home import Membership
 from cluster.agents.policy.scrubbing import Scrubber
 from cluster.agents.transcripts.scrubbing import scrubber_for
 from swoosh.client import Key
+from tests.helpers.private_keys import EC_KEY
 from tests.helpers.transcripts import GITHUB_TOKEN
 
 scrub = Scrubber().scrub
-EC_KEY = ec.derive_private_key(7**80, ec.SECP256R1()).private_bytes(
-    serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-)
 
 
 @pytest.mark.parametrize(

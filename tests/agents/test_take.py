@@ -14,7 +14,7 @@ from cluster.agents.take.destination import CheckoutUnfinished, restore_checkout
 from cluster.agents.take.taker import Request
 from swoosh.client.tasks import Seen
 from swoosh.state import TaskRules
-from tests.agents.test_audit_changes import audited
+from tests.helpers.audits import audited
 from tests.helpers.workspaces import COMMIT, user
 
 pytestmark = pytest.mark.system

@@ -23,7 +23,7 @@ from cluster.agents.transcripts.entries import Kind
 from cluster.agents.transcripts.text import TranscriptText
 from cluster.runtime.clock import ManualClock
 from swoosh.state import Usage
-from tests.agents.test_scrubbing import EC_KEY
+from tests.helpers.private_keys import EC_KEY
 from tests.helpers.transcripts import GITHUB_TOKEN, entries_of, write
 
 RECORDINGS = Path(__file__).with_name("events")

@@ -5,31 +5,13 @@ import pytest
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.interfaces import RemoteAway, RepositoryError
 from cluster.agents.merging.interfaces import Conflict
-from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.commits.model import Committer
-from cluster.runtime.clock import SystemClock
+from tests.helpers.trial_merges import merge, repository_of, sides
 from tests.helpers.workspaces import COMMIT, RULES, User, user
 
 __all__ = ["user"]
 
 AS_MERGER = "git -c user.email=swoosh@swoosh.invalid"
-
-
-async def repository_of(user):
-    return GitMergeRepository(await user.home(), SystemClock())
-
-
-def sides(user, ours, theirs, before="true"):
-    """Two commits on top of main, each made by a script."""
-    user.sh(f"{before}; {COMMIT} before --allow-empty")
-    made = [f"git switch -q --detach main; {each}; {COMMIT} side; git rev-parse HEAD" for each in (ours, theirs)]
-    return user.sh("; ".join([*made, "git switch -q main"])).split()
-
-
-async def merge(user, *commits):
-    repository = await repository_of(user)
-    async with repository.reserved():
-        return await repository.merge(*commits, RULES)
 
 
 @pytest.fixture(params=["without a checkout", "old git"])

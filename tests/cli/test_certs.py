@@ -26,7 +26,7 @@ from cluster.security import certificates, secret_files, tls
 from cluster.security.certificates import KeyPair
 from tests.cli.conftest import Operator, key_file
 from tests.helpers.terminal import swoosh
-from tests.security.test_certificates import handshake
+from tests.helpers.tls_handshake import handshake
 
 
 @pytest.fixture(scope="module")

@@ -13,13 +13,11 @@ from cluster.agents.local.membership import Join, join
 from cluster.agents.local.pinned_key import PinnedKey, endpoints_to_invite_to
 from cluster.security.key_tokens import token_for
 from swoosh.client import Key
-from tests.client.test_pins import pin_of
-from tests.helpers.caller_tls import Authority
+from tests.helpers.caller_tls import Authority, certificate_of, pin_of
 from tests.helpers.desk import Desk
 from tests.helpers.gits import Repository
 from tests.helpers.invited import ADMIN
 from tests.helpers.terminal import listening, port_of, typed
-from tests.http.test_tls import certificate_of
 
 
 class Team:

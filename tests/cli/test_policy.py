@@ -6,22 +6,9 @@ from pathlib import Path
 import pytest
 
 from cluster import config
+from tests.helpers.policy_file import POLICY
 from tests.helpers.secrets import A20, CANARY
 from tests.helpers.terminal import swoosh
-
-POLICY = """
-version = "2026-11-21"
-
-[[rules]]
-name = "acme-key"
-severity = "medium"
-tags = ["internal"]
-patterns = ['acme_[A-Za-z0-9]{8,64}']
-
-[[verdicts]]
-tag = "internal"
-verdict = "redact"
-"""
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.cli.test_tasks import WORK, home, step
+from tests.cli.boards import WORK, home, step
 from tests.helpers.removal import remove_at_desk
 from tests.helpers.terminal import typed
 

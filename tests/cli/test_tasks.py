@@ -6,45 +6,14 @@ import sys
 
 import pytest
 
-from cluster.agents.home import Home, Membership
 from cluster.agents.interfaces import Identity
 from cluster.agents.names import hold_name
-from swoosh.client import Key
 from swoosh.hashing import digest
+from tests.cli.boards import WORK, home, new_repository, step
 from tests.cli.conftest import key_file
 from tests.helpers.terminal import typed
 
-WORK = "1" * 40
-
-
-@pytest.fixture
-def step(operator):
-    """Takes a step on a board with the tasks `parser` and `lexer`, which an agent has claimed."""
-
-    def take(transition, task="parser", by="agent", **inputs):
-        operator.desk.does("default", transition, {"task": task, **inputs}, by)
-
-    operator.desk.begins("default")
-    tasks = [{"id": "parser", "title": "Write it"}, {"id": "lexer", "title": "Split\nit \x1b[2Jup"}]
-    operator.desk.does("default", "TASKS_ADDED", {"tasks": tasks})
-    for name in ("parser", "lexer"):
-        take("TASK_CLAIMED", name, agent="ada", lease_ms=60_000)
-    return take
-
-
-def new_repository(path):
-    subprocess.run(["git", "init", "--quiet", path], check=True)
-    return path
-
-
-@pytest.fixture
-def home(operator, tmp_path, monkeypatch):
-    """A repository that belongs to the node's cluster. Commands run in it."""
-    top = new_repository(tmp_path / "atlas")
-    made = Home(top, top / ".git" / "swoosh")
-    made.join(Membership((operator.url,), "default"), Key.load(operator.key))
-    monkeypatch.chdir(top)
-    return made
+__all__ = ["home", "step"]
 
 
 def state_of(operator, task):

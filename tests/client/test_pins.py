@@ -10,14 +10,12 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from cluster.agents.local.pinned_key import keeping_pin
 from cluster.runtime.clock import SystemClock
-from cluster.security import certificates
 from swoosh.client import Client, Invalid, Policy, Unavailable, pins
 from swoosh.client.transport import HttpTransport, NotSent, Upstream
-from tests.helpers.caller_tls import Authority
+from tests.helpers.caller_tls import Authority, certificate_of, pin_of
 from tests.helpers.desk import Desk
 from tests.helpers.needs import needs
 from tests.helpers.terminal import port_of
-from tests.http.test_tls import certificate_of
 
 ANOTHER = pins.pin_of_key(b"another")
 
@@ -33,10 +31,6 @@ async def server(authority):
 
     async with port_of(Desk(), routes=[web.get("/seen", see)], certificate=certificate_of(authority)) as listener:
         yield f"https://127.0.0.1:{listener.port}", seen
-
-
-def pin_of(authority):
-    return pins.pin_of_key(certificates.public_key(authority.key.read_bytes(), "key"))
 
 
 async def test_a_private_authority_is_trusted_only_if_it_is_named(tmp_path):

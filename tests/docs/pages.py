@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from tests.test_tidy import ROOT
+from tests.helpers.source_tree import ROOT
 
 DOCS = ROOT / "docs"
 FENCED = re.compile(r"^( *)```(\w*)\n(.*?)^\1```", re.MULTILINE | re.DOTALL)

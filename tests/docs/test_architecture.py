@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.test_tidy import ROOT
+from tests.helpers.source_tree import ROOT
 
 PAGE = (ROOT / "docs/architecture.md").read_text(encoding="utf-8")
 NAMED = re.findall(r"`((?:swoosh|cluster)(?:\.\w+)+)`", PAGE)

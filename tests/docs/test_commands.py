@@ -10,7 +10,7 @@ import pytest
 from cluster.cli import main
 from cluster.cli.up import up
 from tests.docs.pages import DOCS, blocks
-from tests.test_tidy import ROOT
+from tests.helpers.source_tree import ROOT
 
 PAGES = [ROOT / "README.md", *sorted(DOCS.rglob("*.md"))]
 

@@ -6,7 +6,7 @@ from functools import cache
 from pathlib import Path
 
 from docs.generate import anchor
-from tests.test_tidy import ROOT, committed
+from tests.helpers.source_tree import ROOT, committed
 
 POINTER = re.compile(r"(?<![\w/.-])docs/[\w./@-]*\w\.\w+(?:#[\w-]+)?")
 LINK = re.compile(r"\]\((?!\w+:)([^)\s]+)\)")

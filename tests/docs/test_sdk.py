@@ -11,7 +11,7 @@ import pytest
 
 from chaos.live import LiveCluster
 from tests.docs.pages import blocks
-from tests.test_tidy import ROOT
+from tests.helpers.source_tree import ROOT
 
 PROGRAMS = list(zip(blocks("sdk.md", "python"), blocks("sdk.md", "text"), strict=True))
 

@@ -9,6 +9,12 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
+from cluster.runtime.clock import SystemClock
+from cluster.security import certificates
+from cluster.security.caller_certificate import CallerCertificate
+from cluster.security.secret_files import Vault
+from swoosh.client import pins
+
 
 class Authority:
     """Its files are in `folder`: `authority.crt`, and the newest `tls.crt` and `tls.key`."""
@@ -57,3 +63,12 @@ class Authority:
         builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
         issuer_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
         return builder.add_extension(issuer_id, critical=False).sign(self._key, hashes.SHA256())
+
+
+def pin_of(authority):
+    return pins.pin_of_key(certificates.public_key(authority.key.read_bytes(), "key"))
+
+
+def certificate_of(authority, clock=None):
+    vault = Vault(authority.file.with_name("age.key"))
+    return CallerCertificate(authority.certificate, authority.key, vault, clock or SystemClock())

@@ -121,3 +121,15 @@ async def team(tmp_path, monkeypatch):
 
 def read(attempt, file):
     return (attempt.workspace.folder / file).read_text()
+
+
+async def plan(team, **after):
+    """Turn stacks on, and add tasks. `parser` is there already."""
+    sure(await team.board().set_delivery(Delivery("github", stacks=True)))
+    sure(
+        await team.board().add([{"id": name, "title": f"Write {name}", "after": each} for name, each in after.items()])
+    )
+
+
+def subjects(team, request):
+    return team.log(f"main..{request.branch}", "%s")

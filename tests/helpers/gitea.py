@@ -17,8 +17,10 @@ import tempfile
 import time
 import urllib.error
 import urllib.request
+from base64 import b64encode
 from functools import cache
 from http.cookiejar import CookieJar
+from itertools import count
 from pathlib import Path
 from urllib.parse import quote, urlencode
 
@@ -343,3 +345,11 @@ class GiteaRepository:
                 time.sleep(0.1)
             else:
                 return self.call(by, "GET", f"/pulls/{number}")["merge_commit_sha"]
+
+
+def revoke(gitea, user, token):
+    login = {"Authorization": "Basic " + b64encode(f"{user}:{PASSWORD}".encode()).decode()}
+    tokens = f"/api/v1/users/{user}/tokens"
+    listed = (each for page in count(1) for each in gitea.request("GET", f"{tokens}?page={page}", login, None))
+    found = next(each for each in listed if token.endswith(each["token_last_eight"]))
+    gitea.request("DELETE", f"{tokens}/{found['id']}", login, {})

@@ -8,6 +8,8 @@ from functools import cache
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
+import pytest
+
 from chaos.simulation.virtual_time import VirtualLoop
 from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import drive
@@ -194,3 +196,18 @@ class _Board(Board):
         if isinstance(answer, outcome.Refused):
             return Refused(answer.code, answer.reasons)
         return Accepted(self.project, transition, answer.index, "", "", "", "")
+
+
+@pytest.fixture
+def site(request):
+    with Site(getattr(request, "param", GitHubServer)) as made:
+        yield made
+
+
+@pytest.fixture
+def followed(site):
+    """Issue 1, by a member, is a task, and a helper runs."""
+    site.labelled()
+    site.start()
+    site.wait(15)
+    return site

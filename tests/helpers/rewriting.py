@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.agents.following.rebuild_request import request_rebuild
 from cluster.agents.home import home_of
 from cluster.agents.merging.repository import GitMergeRepository
@@ -59,3 +61,16 @@ class Rewriting(Story):
         repository = GitMergeRepository(await home_of(self.atlas.path), self.clock)
         requested = await request_rebuild(self.board(), repository, choice and RebuildChoice(choice), names)
         return [each.task for each in requested.answered]
+
+
+@pytest.fixture
+async def story(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    story = Rewriting(tmp_path)
+    await story.rules()
+    return story
+
+
+def has_receipt(story, commit=TARGET):
+    return "Swoosh-Receipt" in story.atlas.git("log", "-1", "--format=%B", commit)

@@ -22,8 +22,8 @@ from swoosh.outcome import CONDITIONS, Code, not_admitted
 from swoosh.proposal import RESERVED_KEYS
 from tests.helpers.desk import KEYS, Desk
 from tests.helpers.secrets import CANARY
+from tests.helpers.source_tree import nodes, product
 from tests.http.conftest import SPEC, Caller, Reply, Serve
-from tests.test_tidy import nodes, product
 
 Story = Callable[[Desk, Caller], Awaitable[tuple[Reply, Reply]]]
 """Provokes a refusal, then does what its advice says. Returns both answers."""

@@ -6,8 +6,8 @@ import pytest
 
 from swoosh.outcome import Code, Unavailable, not_admitted
 from tests.helpers.desk import KEYS, Desk
+from tests.http.batches import signed_batch
 from tests.http.conftest import Caller
-from tests.http.test_transition import signed_batch
 
 
 @pytest.fixture

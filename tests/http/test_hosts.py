@@ -10,7 +10,7 @@ from cluster.providers.issue_settings import Issues
 from tests.helpers.desk import Desk
 from tests.helpers.issues import SECRET_KEYS, delivery
 from tests.http.conftest import SPEC
-from tests.http.test_fast_path import Line, request
+from tests.http.raw_requests import Line, request
 
 HOSTS = frozenset({"localhost", "pat.example"})
 FOREIGN = {"Host": "site.example:8101"}

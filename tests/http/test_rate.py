@@ -18,8 +18,8 @@ from cluster.runtime.clock import ManualClock
 from swoosh import canonical
 from swoosh.outcome import Code, Unavailable, not_admitted
 from tests.helpers.desk import Desk
+from tests.http.batches import signed_batch
 from tests.http.conftest import Caller, Reply, Serve
-from tests.http.test_transition import signed_batch
 
 
 @pytest.fixture

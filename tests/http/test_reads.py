@@ -12,18 +12,17 @@ from cluster.http import records
 from cluster.http.members import MemberReports
 from cluster.http.read_throttle import READS_PER_ITERATION
 from cluster.http.state import SLICE_BYTES
-from cluster.integrity.earlier_state import NotKept, Step
+from cluster.integrity.earlier_state import Step
 from cluster.node.look_back import LATEST, PastState
-from cluster.runtime.clock import SystemClock
 from cluster.storage import store
 from cluster.storage.history import Mark
 from swoosh import limits, state
 from swoosh.hashing import PREFIX
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import Change, Code, Refused, not_admitted
-from swoosh.state import Project
 from tests.helpers.desk import KEYS, Desk
 from tests.http.conftest import Caller, Serve
+from tests.http.read_stand_ins import Patient, Remembers
 
 V1_REGIONS = {"Meta", "Boot", "Ingestion", "Council", "Environment", "Execution", "Control", "Policy"}
 
@@ -36,16 +35,6 @@ async def test_the_state_has_all_fields_of_the_brief_and_of_v1(desk: Desk, ask: 
     assert reply.body["projection"]["Boot"]["NodeID"] in ("", desk.cluster_id)
     assert reply.body["projection"]["Control"] == {"Paused": False, "Degraded": False, "Recovering": False}
     assert reply.body["collections"] == ["Environment.Assets", "Execution.Tasks"]
-
-
-class Patient(SystemClock):
-    """Counts how often a handler pauses for other requests."""
-
-    pauses = 0
-
-    async def sleep(self, seconds: float) -> None:
-        self.pauses += seconds == 0
-        await super().sleep(seconds)
 
 
 async def test_a_large_state_is_written_in_slices(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -81,20 +70,6 @@ async def test_an_unchanged_state_gives_304(desk: Desk, ask: Caller) -> None:
     bare = await ask.get("/state", headers={"If-None-Match": f'"{desk.head()}"'})
     assert bare.status == 304
     assert (await ask.get("/state", headers={"If-None-Match": '"other"'})).status == 200
-
-
-class Remembers:
-    """Has the state of one project at entry 2, and nothing older than entry 1."""
-
-    def __init__(self, project: Project | None) -> None:
-        self.project, self.asked = project, list[Mark]()
-
-    def oldest(self, project: str) -> int:
-        return 1
-
-    async def see(self, project: str, upto: Mark, deadline: float) -> PastState | NotKept:
-        self.asked.append(upto)
-        return NotKept("it is older than what is kept") if upto.index < 1 else PastState(2, self.project, [])
 
 
 async def test_an_earlier_state_has_the_fields_of_the_present_one(desk: Desk, ask: Caller) -> None:

@@ -9,7 +9,7 @@ from cluster.chaos.checker import recording
 from cluster.http import watch
 from swoosh.client import Client, Rejected
 from swoosh.client import client as sdk
-from tests.http.test_watch import watching
+from tests.http.event_streams import watching
 
 LINES = {"Accept": "application/x-ndjson"}
 

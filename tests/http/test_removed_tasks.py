@@ -2,13 +2,11 @@
 
 from tests.helpers.issues import Issue
 from tests.helpers.removal import remove_at_desk
-from tests.http import test_webhooks
-from tests.http.test_whoosh import FLEET, SERVICE, bearer, regions
-from tests.http.test_whoosh_tasks import TASK, claimed, desk, ingest, shown, step, steps
+from tests.http.webhook_site import every_forge, site
+from tests.http.whoosh_callers import FLEET, SERVICE, bearer, regions
+from tests.http.whoosh_tasks import TASK, claimed, desk, ingest, shown, step, steps
 
-__all__ = ["claimed", "desk", "steps"]
-
-site = test_webhooks.site
+__all__ = ["claimed", "desk", "site", "steps"]
 
 
 async def listed(ask, query=""):
@@ -55,7 +53,7 @@ async def test_another_issue_with_the_title_of_a_removed_task_is_a_new_task(desk
     assert len(regions(desk, "atlas").tasks.entries) == 2
 
 
-@test_webhooks.every_forge
+@every_forge
 async def test_no_webhook_brings_a_removed_task_back(site, forge):
     issue = Issue(forge, "lena")
     await site.hears(forge, issue.labelled("mona"))

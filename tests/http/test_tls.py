@@ -5,7 +5,6 @@ import ssl
 from contextlib import asynccontextmanager, suppress
 
 import pytest
-import uvloop
 from cryptography.hazmat.primitives.asymmetric import rsa
 from msgspec.structs import replace
 
@@ -14,16 +13,14 @@ from cluster.http.fast_path import FastPath
 from cluster.http.request import Limits
 from cluster.runtime.clock import ManualClock, SystemClock
 from cluster.security import secret_files
-from cluster.security.caller_certificate import CallerCertificate
-from cluster.security.secret_files import Vault
-from tests.helpers.caller_tls import Authority
+from tests.helpers.caller_tls import Authority, certificate_of
 from tests.helpers.desk import Desk
+from tests.helpers.event_loops import on_both_loops
 from tests.helpers.terminal import port_of
 
 DAY_US = 86_400_000_000
 STATE = b"GET /state HTTP/1.1\r\nHost: localhost\r\n\r\n"
 LIVE = b"GET /health/live HTTP/1.1\r\nHost: localhost\r\n\r\n"
-on_both_loops = pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
 
 
 @pytest.fixture
@@ -31,11 +28,6 @@ def authority(tmp_path):
     made = Authority(tmp_path)
     made.issue()
     return made
-
-
-def certificate_of(authority, clock=None):
-    vault = Vault(authority.file.with_name("age.key"))
-    return CallerCertificate(authority.certificate, authority.key, vault, clock or SystemClock())
 
 
 @asynccontextmanager

@@ -11,7 +11,7 @@ from swoosh.entry import ProposalItem
 from swoosh.hashing import PREFIX
 from tests.helpers.desk import KEYS, Desk
 from tests.http.conftest import Caller, Serve
-from tests.http.test_fast_path import ORDINARY, Line, request
+from tests.http.raw_requests import ORDINARY, Line, request
 
 TRACE, PARENT = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 CALLER = {"traceparent": f"00-{TRACE}-{PARENT}-01", "tracestate": "vendor=1"}

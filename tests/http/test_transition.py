@@ -6,9 +6,10 @@ from typing import Any
 import pytest
 
 from cluster.http import responses
-from swoosh import canonical, limits, signing
+from swoosh import canonical, limits
 from swoosh.outcome import Answer, Code, Refused
-from tests.helpers.desk import KEYS, Desk
+from tests.helpers.desk import Desk
+from tests.http.batches import signed_batch
 from tests.http.conftest import Caller
 
 
@@ -135,11 +136,6 @@ async def test_a_signed_batch_with_a_duplicate_member_is_refused(
 async def test_a_batch_of_the_maximum_size_is_accepted(desk: Desk, ask: Caller) -> None:
     reply = await ask.post("/transitions", [desk.created(f"p{n}") for n in range(limits.ENTRY_PROPOSALS_MAX)])
     assert {each["status"] for each in reply.body["outcomes"]} == {200}
-
-
-def signed_batch(desk: Desk, proposals: list[Any], by: str = "proposer") -> dict[str, Any]:
-    signature = KEYS[by].sign(signing.batch_preimage(proposals, desk.cluster_id))
-    return {"proposals": proposals, "signer": KEYS[by].principal, "signature": signature}
 
 
 # --- recorded outcomes ------------------------------------------------------------------------------------------------

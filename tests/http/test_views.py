@@ -16,7 +16,7 @@ from swoosh.client.tasks import Seen
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import Code, not_admitted
 from tests.helpers.desk import Desk
-from tests.http.test_reads import Patient, Remembers
+from tests.http.read_stand_ins import Patient, Remembers
 
 VIEWS = ["/view/board", "/view/task?task=parser", "/view/usage", "/view/graph"]
 WORK = "1" * 40

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 from base64 import b64encode
-from typing import Any
 
 import pytest
 
@@ -13,53 +12,16 @@ from cluster.agents.forges.webhooks import GitHubWebhooks
 from cluster.http.whoosh import webhooks
 from cluster.network.repositories import place
 from cluster.providers.issue_settings import Issues
-from cluster.providers.role_profiles import Profile
 from cluster.providers.whoosh_settings import Whoosh
 from cluster.security.secret_files import Secret
 from swoosh import limits
 from swoosh.outcome import Code, not_admitted
-from swoosh.state import BoardTask, ProjectRegions
 from tests.helpers.desk import Desk
 from tests.helpers.issues import SECRET_KEYS, SECRETS, Issue, delivery, signed
-from tests.http.conftest import Caller, Reply, Serve
+from tests.http.conftest import Serve
+from tests.http.webhook_site import FORGES, Site, every_forge, site
 
-FORGES = ("gitea", "github", "gitlab")
-every_forge = pytest.mark.parametrize("forge", FORGES)
-
-
-class Site:
-    """A node, and a project for one repository at each forge."""
-
-    def __init__(self, desk: Desk, ask: Caller) -> None:
-        self.desk, self._ask = desk, ask
-
-    async def hears(self, forge: str, said: dict[str, Any], query: str = "", **more: str) -> Reply:
-        body, headers = delivery(forge, said, **more)
-        return await self._ask.post(f"/webhooks/{forge}{query}", body, headers=headers)
-
-    def regions(self, project: str) -> ProjectRegions:
-        held = self.desk.machine.project(project)
-        assert held is not None and isinstance(held.regions, ProjectRegions)
-        return held.regions
-
-    def tasks(self, project: str) -> dict[str, BoardTask]:
-        return dict(self.regions(project).tasks.entries.items())
-
-    def task(self, project: str, name: str = "issue-12") -> BoardTask:
-        return self.tasks(project)[name]
-
-    def does(self, project: str, transition: str, inputs: dict[str, Any], by: str = "operator") -> None:
-        self.desk.does(project, transition, inputs, by=by)
-
-
-@pytest.fixture
-async def site(serve: Serve) -> Site:
-    issues = Issues(**SECRET_KEYS, authors=("lena", "github:linus"))
-    profiles = {"lead": Profile("lead", core=True), "scribe": Profile("scribe")}
-    desk = Desk(issues=issues, whoosh=Whoosh(profiles=profiles))
-    for forge in FORGES:
-        desk.begins(forge, repository=f"git@{forge}.example:Chorus/atlas.git")
-    return Site(desk, await serve(desk))
+__all__ = ["site"]
 
 
 # --- what becomes a task ----------------------------------------------------------------------------------------------

@@ -15,58 +15,30 @@ from cluster.http.whoosh.unserved import ROUTES
 from cluster.node.automatic_proposals import AutomaticProposals
 from cluster.providers import lenient
 from cluster.providers.provider import Leadership
-from cluster.providers.role_profiles import Profile
-from cluster.providers.whoosh_settings import Whoosh
 from cluster.runtime.clock import ManualClock, SystemClock
-from cluster.security.bearer_tokens import Access
-from cluster.security.bearer_tokens import Caller as Who
 from cluster.security.node_key import NodeKey
 from swoosh import limits
 from swoosh.hashing import digest
 from swoosh.outcome import Code, Refused
-from swoosh.state import ProjectRegions
 from tests.helpers.desk import KEYS, Desk
-from tests.helpers.electors import asked, cast
 from tests.http.conftest import Caller, Reply, Serve
-
-DEV, SERVICE, FLEET, SEVEN = "dev-token", "service-token", "fleet-token", "seven-token"
-PROFILES = {
-    "tech-lead": Profile("tech-lead", "Tech lead", "Owns the plan", capabilities=("architecture",), core=True),
-    "dev": Profile("dev", "Developer", "Builds it", capabilities=("golang",), core=True),
-    "scribe": Profile("scribe", "Scribe", "Writes it down", capabilities=("prose",)),
-}
-WHOOSH = Whoosh(
-    access=Access(
-        {
-            DEV: Who("dora", frozenset({"developer"})),
-            SERVICE: Who("n8n", frozenset({"service"})),
-            FLEET: Who("fleet", frozenset({"agent"})),
-            SEVEN: Who("chorus-7", frozenset({"agent"}), "chorus-7"),
-        }
-    ),
-    profiles=PROFILES,
+from tests.http.whoosh_callers import (
+    COUNCIL,
+    DEV,
+    FLEET,
+    OPPORTUNITY,
+    SERVICE,
+    SEVEN,
+    WHOOSH,
+    bearer,
+    claim,
+    forming,
+    ingest,
+    regions,
+    register,
+    roles_loaded,
+    working,
 )
-OPPORTUNITY = {
-    "council_id": "3f0c6d1e-5d0f-4c57-9d3c-1f6f3a0b9c11",
-    "project_name": "atlas",
-    "repository": "https://git.example/atlas",
-    "project_brief": "Index the survey archive.",
-    "core_roles": [
-        {
-            "role_name": "tech-lead",
-            "agent_name": "Tech lead",
-            "required": True,
-            "required_skills": ["architecture"],
-            "description": "Owns the plan",
-        }
-    ],
-    "optional_roles": [{"role_name": "scribe", "required": False}],
-    "ucxl_address": "ucxl://any:any@atlas:council/*^/",
-    "formation_deadline": "2099-01-05T12:30:00Z",
-    "created_at": "2026-01-05T12:00:00Z",
-    "metadata": {"weight": 0.5},
-}
-COUNCIL = str(OPPORTUNITY["council_id"])
 
 
 @pytest.fixture
@@ -77,88 +49,6 @@ def desk() -> Desk:
 @pytest.fixture
 async def ask(desk: Desk, serve: Serve) -> Caller:
     return await serve(desk)
-
-
-def bearer(token: str) -> dict[str, Any]:
-    return {"headers": {"Authorization": f"Bearer {token}"}}
-
-
-def regions(desk: Desk, project: str = COUNCIL) -> ProjectRegions:
-    held = desk.machine.project(project)
-    assert held is not None and isinstance(held.regions, ProjectRegions)
-    return held.regions
-
-
-async def forming(desk: Desk, ask: Caller) -> None:
-    """Create the council of OPPORTUNITY and load its roles."""
-    created = await ask.post("/api/v1/opportunities/council", OPPORTUNITY, **bearer(DEV))
-    assert created.status == 201, created.body
-    roles_loaded(desk)
-
-
-def roles_loaded(desk: Desk) -> None:
-    """Bring the council to the phase in which roles can be claimed, as the steward does."""
-    desk.grant_license(COUNCIL)
-    electors = [KEYS[name].principal for name in ("ed", "eli", "eva")]
-    formation = {"optional_roles": ["scribe"], "until_ms": 4_071_213_000_000}
-    inputs = {"roles": ["tech-lead"], "electorate": electors, "threshold": 2, "formation": formation}
-    desk.does(COUNCIL, "COUNCIL_PROFILES_LOADED", inputs, by="node")
-
-
-async def working(desk: Desk, ask: Caller) -> None:
-    """Bring the same council to work: with two members and two tasks in a locked plan."""
-    await forming(desk, ask)
-    for agent, role in (("chorus-7", "tech-lead"), ("chorus-8", "scribe")):
-        await register(ask, agent)
-        assert (await claim(ask, agent, role)).status == 201
-    desk.does(COUNCIL, "COUNCIL_QUORUM_CERT", _certificate(desk), by="proposer")
-    corpus, environment = digest("test", "corpus"), digest("test", "environment")
-    assert (await ingest(ask, {"project_id": COUNCIL, "sources": ["https://git.example/atlas"]})).status == 200
-    desk.does(COUNCIL, "INGESTION_FETCHED", {"content_hash": corpus}, by="proposer")
-    desk.does(COUNCIL, "INGESTION_VALIDATED", {"outcomes": {"schema": "ok"}}, by="proposer")
-    desk.does(COUNCIL, "INGESTION_INDEXED", {"content_hash": corpus}, by="proposer")
-    desk.states("tool", "git", {"reachable": True, "version": "2"})
-    desk.does(COUNCIL, "COUNCIL_TOOLING_SYNCED", {"content_hash": corpus, "pins": {"git": "2"}}, by="proposer")
-    desk.states("capacity", "default", {"units_free": 9})
-    vm = {"name": "vm", "kind": "vm", "units": 1}
-    desk.does(COUNCIL, "ENVIRONMENT_CAPACITY_ALLOCATED", {"assets": [vm]}, by="proposer")
-    desk.does(COUNCIL, "ENVIRONMENT_EFFECT_REQUESTED", {"asset": "vm", "effect": "up"}, by="proposer")
-    receipt = {"asset": "vm", "effect": "up", "receipt": digest("test", "receipt")}
-    desk.does(COUNCIL, "ENVIRONMENT_EFFECT_CONFIRMED", receipt, by="proposer")
-    desk.does(COUNCIL, "ENVIRONMENT_PROVISIONED", {"environment_hash": environment}, by="proposer")
-    desk.states("health", COUNCIL, {"status": "green"})
-    desk.does(COUNCIL, "ENVIRONMENT_HEALTHY", {"content_hash": corpus}, by="proposer")
-    pins = {
-        "content_hash": corpus,
-        "member_set_hash": regions(desk).council.member_set_hash,
-        "environment_hash": environment,
-    }
-    desk.does(COUNCIL, "EXECUTION_BEGUN", pins, by="proposer")
-    tasks = {"survey": "Survey the archive", "index.all": "Index everything"}
-    desk.does(
-        COUNCIL, "EXECUTION_PLAN_LOCKED", {**pins, "plan_hash": digest("test", "plan"), "tasks": tasks}, by="proposer"
-    )
-
-
-def _certificate(desk: Desk) -> dict[str, Any]:
-    on = asked(desk.machine, project=COUNCIL)
-    ballots = [cast(on, desk.machine, KEYS[name].principal, KEYS[name].sign) for name in ("ed", "eli")]
-    votes = [{"voter": each.voter, "vote": each.vote, "signature": each.signature} for each in ballots]
-    return {"election": on.election, "member_set_hash": on.member_set_hash, "threshold": 2, "votes": votes}
-
-
-async def ingest(ask: Caller, body: dict[str, Any]) -> Reply:
-    return await ask.post("/api/v1/tasks/ingest", body, **bearer(SERVICE))
-
-
-async def register(ask: Caller, agent: str, token: str = FLEET, **more: Any) -> Reply:
-    body = {"agent_id": agent, "capabilities": ["golang"], "endpoint": f"http://{agent}:8081", "load": 0.25, **more}
-    return await ask.post("/api/v1/agents/register", body, **bearer(token))
-
-
-async def claim(ask: Caller, agent: str, role: str, token: str = FLEET, council: str = COUNCIL) -> Reply:
-    body = {"agent_id": agent, "role_name": role, "confidence": 0.87}
-    return await ask.post(f"/api/v1/councils/{council}/claims", body, **bearer(token))
 
 
 # --- projects and opportunities ---------------------------------------------------------------------------------------

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import sys
-from collections.abc import Callable, Iterator
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -14,21 +13,21 @@ import pytest
 
 from chaos.workload.solo import Solo
 from cluster.integrity import earlier_state
-from cluster.integrity.earlier_state import Answer, Earlier, Key, NotKept, Question
+from cluster.integrity.earlier_state import Earlier, NotKept, Question
 from cluster.integrity.keep_history import keep
 from cluster.node.look_back import LookBack
 from cluster.runtime.clock import SystemClock
 from cluster.storage import history as files
 from cluster.storage import layout
-from cluster.storage.history import LIMITS, Entry, History, Mark
+from cluster.storage.history import LIMITS, History, Mark
 from cluster.storage.kv import Batch, Family, MemoryKeyValue
 from cluster.storage.store import Store
-from swoosh import idempotency, state
-from swoosh.idempotency import LedgerEntry
+from swoosh import state
 from swoosh.outcome import Accepted
 from swoosh.proposal import CLUSTER
 from tests.helpers.full_disk import full_disk
 from tests.helpers.store_history import create, history, recorded
+from tests.integrity.earlier_states import LATER, Ledger, after, ask, hash_in
 
 LAST = len(history().entries)
 PROJECTS = ("apollo", "gemini", CLUSTER)
@@ -40,40 +39,8 @@ def ledger() -> Ledger:
     return recorded(MemoryKeyValue()).ledger
 
 
-def after(entry: int) -> dict[str, str]:
-    """The state hash of every project after an entry."""
-    records = (record for applied in history().applied[:entry] for record, _ in applied.records)
-    return {record.project: record.state_post_hash for record in records}
-
-
-Ledger = Callable[[str, str], LedgerEntry | None]
-
-
-def ask(question: Question, newer: list[Entry], ledger: Ledger) -> Answer:
-    """Put a question as a node does that has this ledger, and these entries that are not kept yet."""
-    answers = io.BytesIO()
-
-    def told() -> Iterator[bytes]:
-        if newer:
-            yield msgspec.msgpack.encode(newer)
-        yield msgspec.msgpack.encode([])
-        keys = msgspec.msgpack.decode(answers.getvalue()[files.LENGTH_BYTES :], type=list[Key])
-        found = [(*key, ledger(*key)) for key in keys]
-        yield msgspec.msgpack.encode([(name, key, idempotency.encode(row)) for name, key, row in found if row])
-
-    return earlier_state.answer(question, told(), answers, history().chart)
-
-
-LATER = 1 << 60
-
-
 def at(where: Path, project: str, index: int, stamp_us: int = LATER) -> Question:
     return Question(str(where), history().cluster_id, project, Mark(index, stamp_us))
-
-
-def hash_in(answer: Answer) -> str | None:
-    assert isinstance(answer, Earlier), answer
-    return (answer.rows and msgspec.json.decode(answer.rows[0][1] or b"", type=state.Head).state_hash) or None
 
 
 def kept_upto(where: Path, index: int) -> None:

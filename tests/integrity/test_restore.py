@@ -37,7 +37,7 @@ from swoosh.restore import LEFT_OUT, RESTORED
 from swoosh.state import as_cluster
 from tests.helpers.full_disk import full_disk
 from tests.helpers.store_history import create, history, overwrite, write_log
-from tests.integrity.test_earlier_state import LATER, after, ask, hash_in
+from tests.integrity.earlier_states import LATER, after, ask, hash_in
 
 verify_command = importlib.import_module("cluster.cli.verify")
 LAST = len(history().entries)

@@ -13,10 +13,9 @@ from cluster.runtime import exits
 from cluster.storage.purge import MemoryPurger
 from swoosh.entry import ProposalItem
 from swoosh.outcome import Refused
+from tests.helpers.cleanup import FAILPOINTS
 from tests.helpers.group import Group, NodeHost, accepted
 from tests.helpers.planted import PLANTED, is_in
-
-FAILPOINTS = ("waiting", "snapshot", "log", "compacting", "compacted", "files", "replaced")
 
 
 @pytest.fixture

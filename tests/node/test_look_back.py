@@ -7,7 +7,7 @@ from cluster.node.look_back import LATEST, LookBack, PastState
 from cluster.runtime.clock import SystemClock
 from cluster.storage.history import History, Mark
 from tests.helpers.stored_solo import StoredSolo
-from tests.integrity.test_earlier_state import ask
+from tests.integrity.earlier_states import ask
 
 
 class Looking(StoredSolo):

@@ -18,8 +18,8 @@ from cluster.runtime.file_watch import FileWatch
 from cluster.security.node_key import NodeKey
 from cluster.security.secret_files import Secret
 from swoosh.principal import NODE_ROLES
-from tests.cli.test_policy import POLICY
 from tests.helpers.group import Group, accepted
+from tests.helpers.policy_file import POLICY
 from tests.helpers.terminal import swoosh
 
 

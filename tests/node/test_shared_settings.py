@@ -10,7 +10,7 @@ from jwt.algorithms import ECAlgorithm, OKPAlgorithm
 
 from cluster import config
 from cluster.node.shared_settings import SettingDigests
-from tests.cli.test_policy import POLICY
+from tests.helpers.policy_file import POLICY
 from tests.helpers.sealed import seal_for
 from tests.helpers.terminal import swoosh
 

@@ -16,7 +16,7 @@ from swoosh.outcome import Accepted, FactAccepted, ItemOutcome, Refused
 from swoosh.principal import key_of, name_of
 from tests.helpers.electors import asked, cast
 from tests.helpers.spellings import spellings
-from tests.providers.test_hmmm_votes import elected
+from tests.providers.elections import elected
 
 
 @pytest.fixture(params=["canonical", "hex", "base64url", "peer_id"])

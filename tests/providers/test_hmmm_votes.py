@@ -8,7 +8,6 @@ import msgspec
 import pytest
 
 from chaos.workload.solo import ELECTORS, Solo
-from chaos.workload.steer import drive
 from cluster.providers import hmmm_votes
 from cluster.providers.hmmm_votes import LOOK_SECONDS, PROPOSAL, Tally, Votes
 from swoosh import principal, proposal, signing
@@ -18,12 +17,7 @@ from swoosh.outcome import Accepted, Code, Refused, Unavailable, not_admitted
 from swoosh.quorum import APPROVE, REELECT, Vote
 from tests.helpers.electors import asked, cast, message
 from tests.helpers.leading import Leading
-
-
-def elected(solo: Solo, *, seats: int = 1) -> Solo:
-    """Bring the current project to where electors may vote: every role is claimed."""
-    drive(solo, lambda r: r.council.phase == "ELECT" and len(r.council.claims) == seats, seats=seats)
-    return solo
+from tests.providers.elections import elected
 
 
 def ballot(solo: Solo, name: str, motion: str = APPROVE, *, by: str | None = None, **changed: Any) -> Vote:

@@ -17,7 +17,7 @@ from cluster.security import tls
 from cluster.security.tls import PeerName
 from tests.helpers.peer_members import CLUSTER, Impostor, Member, Papers, hello
 from tests.raft.conftest import Arrive
-from tests.raft.test_wire import FORBIDDEN, SENTENCES, document
+from tests.raft.messages import FORBIDDEN, SENTENCES, document
 
 
 @pytest.fixture

@@ -6,8 +6,8 @@ import pytest
 
 from cluster.network.outbound import PeerHttp, Unreachable
 from cluster.security import tls
+from tests.helpers.event_loops import on_both_loops
 from tests.helpers.peer_members import CLUSTER, DEADLINE_SECONDS, Member, Papers
-from tests.http.test_tls import on_both_loops
 
 
 @on_both_loops

@@ -17,9 +17,9 @@ from pathlib import Path
 from chaos.live import LiveCluster
 from swoosh.client import Accepted
 from swoosh.proposal import CLUSTER
+from tests.helpers.retention_cluster import PROJECT, add_finished_tasks, removed, started
 from tests.released.board_maker import FORMAT, without_logs
 from tests.system.conftest import create
-from tests.system.test_retention import PROJECT, add_finished_tasks, removed, started
 
 
 async def main(target: Path) -> None:

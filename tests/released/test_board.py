@@ -18,7 +18,7 @@ from swoosh.client import Accepted, Board, Client, Ending, Key, Refused, Report
 from swoosh.state import BoardTask, Check, MergeQueue, TaskState, as_project
 from tests.helpers.archives import unpack
 from tests.helpers.terminal import typed
-from tests.released.test_sample import move, opened, restore
+from tests.released.samples import move, opened, restore
 
 HERE = Path(__file__).parent
 SAMPLES = sorted(path.stem for path in HERE.glob("board-*.json"))

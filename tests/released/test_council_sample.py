@@ -11,7 +11,7 @@ from cluster.cli import main
 from tests.helpers.archives import unpack
 from tests.helpers.terminal import typed
 from tests.released.council_maker import PROJECT, step
-from tests.released.test_sample import move
+from tests.released.samples import move
 
 HERE = Path(__file__).parent
 

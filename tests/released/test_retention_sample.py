@@ -9,7 +9,7 @@ from click.testing import CliRunner
 from cluster.cli import main
 from cluster.storage.store import Store
 from tests.helpers.archives import unpack
-from tests.released.test_sample import opened, restore
+from tests.released.samples import opened, restore
 
 
 @pytest.mark.parametrize("sample", sorted(Path(__file__).parent.glob("retention-*.tar.xz")), ids=lambda path: path.name)

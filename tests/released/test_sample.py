@@ -12,8 +12,6 @@ import json
 import os
 import re
 import tarfile
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -25,16 +23,15 @@ from cluster.cli import main
 from cluster.config import packaged_chart
 from cluster.integrity import stored, verify
 from cluster.runtime import exits
-from cluster.storage.kv import RocksKeyValue
 from cluster.storage.store import Store
 from swoosh import Machine, MemorySource, genesis, load_chart
 from swoosh.client import Accepted
 from swoosh.machine import Position
 from swoosh.proposal import CLUSTER
 from tests.helpers.archives import unpack
+from tests.released.samples import SAMPLES, move, opened, restore
 
 NODES = ("node-1", "node-2", "node-3")
-SAMPLES = sorted(Path(__file__).parent.glob("sample-*.json"))
 
 
 class Sample(NamedTuple):
@@ -50,13 +47,6 @@ def sample(request: pytest.FixtureRequest, tmp_path: Path) -> Sample:
     with tarfile.open(path.with_suffix(".tar.xz")) as archive:
         unpack(archive, tmp_path)
     return Sample(tmp_path / "cluster", json.loads(path.read_text(encoding="utf-8")))
-
-
-@contextmanager
-def opened(home: Path) -> Iterator[RocksKeyValue]:
-    """The store of a node; what would end a node fails the test."""
-    with exits.raised(), closing(RocksKeyValue.open(home / "store")) as kv:
-        yield kv
 
 
 def test_something_is_stored() -> None:
@@ -107,14 +97,6 @@ def test_a_stored_cluster_can_be_restored(sample: Sample, tmp_path: Path) -> Non
                 )
 
 
-def restore(target: Path, option: str, source: Path) -> Path:
-    """Make a cluster of one node with an earlier state, and verify its store. Returns the node's directory."""
-    for command in (["init", target, "--nodes", 1, option, source], ["verify", target / "node-1"]):
-        done = CliRunner().invoke(main, list(map(str, command)))
-        assert done.exit_code == 0, f"{done.output}{done.exception!r}"
-    return target / "node-1"
-
-
 def test_a_chart_with_other_words_replays_the_log(sample: Sample) -> None:
     """What explains a transition decides nothing, so a reworded chart is still the one that the log names."""
     text = re.sub(r"why: .*", "why: Said in other words.", Path("swoosh/charts/1.yaml").read_text(encoding="utf-8"))
@@ -142,16 +124,6 @@ async def started(home: Path) -> LiveCluster:
         except BaseException:
             cluster.close()
             raise
-
-
-def move(home: Path, base_port: int) -> None:
-    """Every address of a cluster, as far above another base port as before."""
-    paths = [home / "cluster.json", *home.glob("*/swoosh.toml")]
-    lowest = min(int(port) for port in re.findall(r"127\.0\.0\.1:(\d+)", paths[0].read_text()))
-    for path in paths:
-        text = path.read_text()
-        moved = re.sub(r"(?<=127\.0\.0\.1:)\d+", lambda port: str(int(port[0]) - lowest + base_port + 1), text)
-        path.write_text(moved)
 
 
 async def answers_as_then(cluster: LiveCluster, answered: dict[str, Any]) -> None:

@@ -12,24 +12,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from cluster.security import certificates, tls
 from cluster.security.tls import PeerName, PeerNameError, peer_name
 from tests.helpers.peer_members import CLUSTER, VALIDITY, Papers
-
-
-def handshake(client: ssl.SSLContext, server: ssl.SSLContext, name: str) -> tuple[ssl.SSLObject, ssl.SSLObject]:
-    """Shake hands in memory; raises what either side raises."""
-    to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
-    ends = (
-        client.wrap_bio(to_client, to_server, server_hostname=name),
-        server.wrap_bio(to_server, to_client, server_side=True),
-    )
-    done = [False, False]
-    while not all(done):
-        for number, end in enumerate(ends):
-            try:
-                end.do_handshake()
-                done[number] = True
-            except ssl.SSLWantReadError:
-                pass
-    return ends
+from tests.helpers.tls_handshake import handshake
 
 
 @pytest.fixture(scope="module")

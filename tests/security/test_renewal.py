@@ -16,7 +16,7 @@ from cluster.security import certificates, tls
 from cluster.security.renewal import Renewal, starting_credentials
 from cluster.security.tls import Credentials, PeerName
 from tests.helpers.peer_members import CLUSTER, VALIDITY, Papers
-from tests.security.test_certificates import handshake
+from tests.helpers.tls_handshake import handshake
 
 DAY_US = 86_400_000_000
 

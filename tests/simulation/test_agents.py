@@ -12,7 +12,7 @@ from chaos.simulation.agents.mutants import MUTANTS
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
 from chaos.simulation.agents.pushes import WAITED, WITHHELD
 from chaos.simulation.agents.truth import Guarantee
-from tests.simulation.test_simulation import simulate, trace_of
+from tests.simulation.command import simulate, trace_of
 
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.extended) for each in (1, 2))])

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
 from pathlib import Path
 
 import msgspec
@@ -19,28 +17,13 @@ from chaos.simulation.run import Result, run
 from chaos.simulation.subjects import NODES
 from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import drive
-from cluster.runtime.children import python_command
 from swoosh import wal
 from swoosh.outcome import Accepted
 from swoosh.state import MergeQueue
+from tests.simulation.command import simulate, trace_of
 
 ROOT = Path(__file__).parents[2]
 PLANS = sorted((Path(__file__).parent / "plans").glob("*.yaml"))
-
-
-def simulate(*arguments: str, hash_seed: str = "0", **environment: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        python_command("chaos.simulation", *arguments),
-        env=os.environ | {"PYTHONHASHSEED": hash_seed, **environment},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-
-
-def trace_of(output: str) -> str:
-    [line] = [line for line in output.splitlines() if line.startswith("trace ")]
-    return line.split(",")[0]
 
 
 @pytest.mark.extended

@@ -7,7 +7,7 @@ import pytest
 
 from tests.helpers import scripted_claude
 from tests.helpers.needs import needs
-from tests.system.test_up_agents import user
+from tests.system.up_user import user
 
 __all__ = ["user"]
 pytestmark = [needs("bwrap"), pytest.mark.timeout(300)]

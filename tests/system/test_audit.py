@@ -21,7 +21,7 @@ from swoosh.state import TaskRules
 from tests.helpers.gits import Repository
 from tests.helpers.merging import Story, sure
 from tests.system.conftest import Found, Start
-from tests.system.test_helper import all_are
+from tests.system.task_states import all_are
 
 
 def audit(folder: Path, *words: str, **variables: str):

@@ -20,10 +20,10 @@ from cluster.cli.errors import UNKNOWN_EXIT
 from cluster.http.parameters import OPENAPI
 from swoosh.client import Accepted, Board, Client, Refused, Rejected
 from swoosh.client.answers import FactAccepted
+from tests.helpers.cleanup import FAILPOINTS
 from tests.helpers.planted import PLANTED, files_with_it, is_in
-from tests.node.test_cleanup import FAILPOINTS
 from tests.system.conftest import Found, create
-from tests.system.test_rejoin import REJOIN, replaced
+from tests.system.rejoining import REJOIN, replaced
 
 PROJECT, OTHER, TASK = "atlas", "borealis", "parser"
 STREAM_SECONDS = 0.3

@@ -7,10 +7,9 @@ import json
 import pytest
 
 from chaos.live import free_port
-from tests.helpers.gitea import needs_gitea, shared_gitea
+from tests.helpers.gitea import needs_gitea, revoke, shared_gitea
 from tests.helpers.machines import machine, until
 from tests.helpers.scripted_claude import script
-from tests.system.test_gitea_troubles import revoke
 
 __all__ = ["machine"]
 pytestmark = [needs_gitea, pytest.mark.extended, pytest.mark.timeout(600)]

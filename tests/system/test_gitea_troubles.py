@@ -6,13 +6,11 @@ import select
 import socket
 import socketserver
 import threading
-from base64 import b64encode
-from itertools import count
 
 import pytest
 
 from chaos.live import free_port
-from tests.helpers.gitea import PASSWORD, needs_gitea, shared_gitea
+from tests.helpers.gitea import needs_gitea, revoke, shared_gitea
 from tests.helpers.machines import machine, until
 
 __all__ = ["machine"]
@@ -53,14 +51,6 @@ def relay():
         threading.Thread(target=made.serve_forever, daemon=True).start()
         yield made
         made.shutdown()
-
-
-def revoke(gitea, user, token):
-    login = {"Authorization": "Basic " + b64encode(f"{user}:{PASSWORD}".encode()).decode()}
-    tokens = f"/api/v1/users/{user}/tokens"
-    listed = (each for page in count(1) for each in gitea.request("GET", f"{tokens}?page={page}", login, None))
-    found = next(each for each in listed if token.endswith(each["token_last_eight"]))
-    gitea.request("DELETE", f"{tokens}/{found['id']}", login, {})
 
 
 @pytest.mark.extended

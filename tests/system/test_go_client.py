@@ -8,7 +8,7 @@ import pytest
 
 from tests.docs.pages import blocks
 from tests.helpers.needs import needs
-from tests.test_tidy import ROOT
+from tests.helpers.source_tree import ROOT
 
 PACKAGE = ROOT / "swoosh" / "client" / "go"
 OFFLINE = {"GOPROXY": "off", "GOTOOLCHAIN": "local", "CGO_ENABLED": "0"}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import signal
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
@@ -11,11 +11,12 @@ import pytest
 from chaos.live import LiveCluster, Program, free_port
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Board, Client, Outcome
-from swoosh.state import BoardTask, TaskRules
+from swoosh.state import TaskRules
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.gits import Repository
 from tests.helpers.signals import handles
 from tests.system.conftest import Start
+from tests.system.task_states import all_are
 
 
 def sure(outcome: Outcome) -> None:
@@ -67,16 +68,6 @@ async def place(shared: LiveCluster, start: Start, tmp_path: Path) -> AsyncItera
     start(daemon(tmp_path, port))
     async with shared.client("operator") as operator, shared.client("agent-1") as agent:
         yield Place(shared, start, tmp_path, f"git://127.0.0.1:{port}", operator, agent)
-
-
-def all_are(state: str, *boards: Board) -> Callable[[], Awaitable[dict[str, BoardTask] | None]]:
-    """Whether all tasks are in this state; those of the last board."""
-
-    async def look() -> dict[str, BoardTask] | None:
-        tasks = [(await board.read()).tasks for board in boards]
-        return tasks[-1] if {task.state for each in tasks for task in each.values()} == {state} else None
-
-    return look
 
 
 @pytest.mark.extended

@@ -7,7 +7,7 @@ import pytest
 
 from chaos.live import free_base_port, free_port
 from tests.helpers.gits import Repository
-from tests.system.test_teams import HOST, PAGE, Machine, status_of
+from tests.system.team_machines import HOST, PAGE, Machine, status_of
 
 pytestmark = pytest.mark.system
 

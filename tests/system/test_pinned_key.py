@@ -14,7 +14,7 @@ import pytest
 from chaos.live import free_port
 from cluster.agents.local.invitation import Invitation
 from tests.helpers.gits import Repository
-from tests.system.test_teams import HOST, Machine
+from tests.system.team_machines import HOST, Machine
 
 pytestmark = [pytest.mark.system, pytest.mark.extended, pytest.mark.timeout(600)]
 

@@ -7,23 +7,9 @@ import pytest
 from chaos.live import LiveCluster, swoosh
 from chaos.live.disk import wipe
 from tests.system.conftest import Found
+from tests.system.rejoining import REJOIN, replaced
 
 VICTIM = "node-2"
-REJOIN = ("--rejoin",)
-
-
-async def replaced(cluster: LiveCluster, node: str) -> None:
-    """Accept the new store of a node once the others report that it waits."""
-
-    async def waits() -> bool:
-        reports = (await cluster.survey()).reports.values()
-        peers = [peer for report in reports for peer in report["consensus"]["peers"]]
-        return any(peer["id"] == node and peer["rejoining"] for peer in peers)
-
-    await cluster.wait_for(f"{node} to wait with a new store", waits)
-    done = cluster.order("member", "replace", node, "--yes")
-    assert done.returncode == 0, done.stderr
-    await cluster.agreed()
 
 
 @pytest.mark.extended

@@ -12,7 +12,7 @@ from chaos.live import LiveCluster
 from cluster.chaos.programs import ordered
 from swoosh.client import Key
 from swoosh.principal import NODE_ROLES
-from tests.cli.test_policy import POLICY
+from tests.helpers.policy_file import POLICY
 from tests.helpers.sealed import seal_for
 from tests.helpers.web import served
 from tests.system.conftest import Found, create

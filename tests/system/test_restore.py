@@ -14,9 +14,9 @@ from chaos.live.disk import wipe
 from swoosh.client import Accepted, Client, Key
 from swoosh.restore import LEFT_OUT
 from tests.helpers.archives import unpack
-from tests.released.test_sample import SAMPLES
+from tests.released.samples import SAMPLES
 from tests.system.conftest import Found
-from tests.system.test_rejoin import REJOIN, replaced
+from tests.system.rejoining import REJOIN, replaced
 
 BEFORE, AFTER = range(12), range(12, 18)
 SURVIVOR, LOST = "node-2", ("node-1", "node-3")

@@ -12,7 +12,7 @@ import pytest
 from cluster.agents.policy.merging.target import TARGET
 from cluster.chaos.programs import SWOOSH
 from tests.helpers.terminal import typed
-from tests.system.test_task_revert import revert, story
+from tests.system.reverting import revert, story
 
 __all__ = ["story"]
 

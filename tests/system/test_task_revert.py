@@ -1,48 +1,17 @@
 """`swoosh task revert`, with real git and a real board."""
 
 import json
-from contextlib import AsyncExitStack
 
 import pytest
 
-from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.home import Membership, home_of
-from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.status import task_wording
-from cluster.agents.revert.reverter import Reverter, RevertState
-from cluster.agents.workspace.factory import Workspaces
-from swoosh.client import Client, Key
-from tests.cli.conftest import key_file
-from tests.helpers.desk import Desk
-from tests.helpers.merging import Story, sure
-from tests.helpers.terminal import listening, typed
+from cluster.agents.revert.reverter import RevertState
+from tests.helpers.merging import sure
+from tests.helpers.terminal import typed
+from tests.system.reverting import revert, story
 
-SIGNERS = {"op": "operator", "alice": "agent", "bob": "operator", "pam": "proposer"}
-
-
-@pytest.fixture
-async def story(tmp_path, monkeypatch):
-    """Its board is on a node that answers over HTTP, as commands and batches of steps need it."""
-    monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    made, desk = Story(tmp_path), Desk()
-    desk.begins("default")
-    async with listening(desk) as url, AsyncExitStack() as stack:
-        keys = {signer: Key.load(key_file(tmp_path, name)) for signer, name in SIGNERS.items()}
-        clients = {signer: await stack.enter_async_context(Client([url], key=key)) for signer, key in keys.items()}
-        made.board = lambda signer="op": MergerBoard(clients[signer], "default", made.clock)
-        (await home_of(made.atlas.path)).join(Membership((url,), "default"), keys["op"])
-        await made.rules("true")
-        yield made
-
-
-async def revert(story, name, *, board=None, where=None):
-    home, board = await home_of(where or story.atlas.path), board or story.board()
-    workspaces = Workspaces(home, story.clock, SandboxMode.OFF)
-    reverter = Reverter(board, board.client.principal, GitMergeRepository(home, story.clock), workspaces)
-    return await reverter.revert(name, "it is slow", story.said.append)
+__all__ = ["story"]
 
 
 def files(story):

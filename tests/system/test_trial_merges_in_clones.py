@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from swoosh.state import TaskRules
-from tests.agents.test_trial_merges import merge, repository_of, sides
+from tests.helpers.trial_merges import merge, repository_of, sides
 from tests.helpers.workspaces import COMMIT, user
 
 __all__ = ["user"]

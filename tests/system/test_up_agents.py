@@ -14,62 +14,16 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import Program, free_port, swoosh
+from chaos.live import Program
 from tests.helpers import scripted_claude
-from tests.helpers.gits import Repository
 from tests.helpers.needs import needs
 from tests.helpers.pseudo_terminal import Terminal
 from tests.helpers.scripted_claude import WORK, script
+from tests.system.up_user import SECONDS, user
+
+__all__ = ["user"]
 
 pytestmark = [needs("make", "bwrap"), pytest.mark.timeout(300)]
-
-PLAN = "- [ ] Write the parser {#parser}\n- [ ] Describe it {#docs after=parser}\n"
-SECONDS = 240
-
-
-class User:
-    """A person with a repository, a home folder, and `swoosh` and `claude` on their PATH."""
-
-    def __init__(self, folder, start):
-        self.atlas, self.bin, self._start = Repository(folder / "atlas"), folder / "bin", start
-        self.top, self.home = self.atlas.path, folder / "home"
-        self.home.mkdir()
-        self.atlas.commit({"PLAN.md": PLAN, "Makefile": "test:\n\t@test -s PLAN.md\n"})
-        scripted_claude.install(self.bin)
-        script(self.bin / "swoosh", f'exec {sys.executable} -m cluster "$@"')
-        self.variables = {
-            "HOME": str(self.home),
-            "XDG_CACHE_HOME": str(self.home / ".cache"),
-            "PATH": f"{self.bin}:{os.environ['PATH']}",
-        }
-        self.up = ("up", "--tasks", "PLAN.md", "--agent", "claude", "--port", free_port())
-
-    def types(self, *words):
-        return swoosh(*words, cwd=self.top, timeout=SECONDS, **self.variables)
-
-    def starts(self, *words):
-        return self._start(*words, cwd=self.top, **self.variables)
-
-    def report(self):
-        return json.loads(self.types("report", "-o", "json").stdout)
-
-    def stored(self):
-        return json.loads((self.top / ".git" / "swoosh" / "up.json").read_text())
-
-    def merged_files(self):
-        return set(self.atlas.git("ls-tree", "--name-only", "swoosh/merged").split())
-
-    def pid(self):
-        return int((self.top / ".git" / "swoosh" / "lock").read_text())
-
-
-@pytest.fixture
-def user(tmp_path, start):
-    made = User(tmp_path, start)
-    yield made
-    with suppress(OSError, ValueError):
-        pid = made.pid()  # of a run that a failed test has left in the background
-        os.kill(pid, signal.SIGKILL)
 
 
 def until(condition):

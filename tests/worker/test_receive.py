@@ -16,7 +16,7 @@ from aiohttp.test_utils import TestClient, TestServer
 from cluster.worker.receive import Directories, FileLedger, receiver_app
 from cluster.worker.receiver import Receiver
 from tests.helpers.full_disk import sync_no_directories
-from tests.worker.test_receiver import DOWN, UP
+from tests.worker.effects import DOWN, UP
 
 
 @asynccontextmanager

@@ -12,19 +12,7 @@ from cluster.runtime import exits
 from cluster.worker.receiver import Receiver
 from swoosh.inputs import check_hashes
 from tests.helpers.receiver import Ground
-
-UP: dict[str, Any] = {
-    "cluster_id": "swoosh-1",
-    "project": "atlas",
-    "asset": "vm-1",
-    "kind": "vm",
-    "units": 4,
-    "effect": "e1",
-    "action": "provision",
-    "term": 5,
-    "index": 100,
-}
-DOWN = UP | {"effect": "e2", "action": "revert", "index": 120}
+from tests.worker.effects import DOWN, UP
 
 
 class Site:

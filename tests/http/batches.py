@@ -1,0 +1,11 @@
+"""Signs a batch of proposals."""
+
+from typing import Any
+
+from swoosh import signing
+from tests.helpers.desk import KEYS, Desk
+
+
+def signed_batch(desk: Desk, proposals: list[Any], by: str = "proposer") -> dict[str, Any]:
+    signature = KEYS[by].sign(signing.batch_preimage(proposals, desk.cluster_id))
+    return {"proposals": proposals, "signer": KEYS[by].principal, "signature": signature}

@@ -1,0 +1,31 @@
+"""Provides stand-ins for tests of reads: a clock that counts pauses, and a store of earlier states."""
+
+from cluster.integrity.earlier_state import NotKept
+from cluster.node.look_back import PastState
+from cluster.runtime.clock import SystemClock
+from cluster.storage.history import Mark
+from swoosh.state import Project
+
+
+class Patient(SystemClock):
+    """Counts how often a handler pauses for other requests."""
+
+    pauses = 0
+
+    async def sleep(self, seconds: float) -> None:
+        self.pauses += seconds == 0
+        await super().sleep(seconds)
+
+
+class Remembers:
+    """Has the state of one project at entry 2, and nothing older than entry 1."""
+
+    def __init__(self, project: Project | None) -> None:
+        self.project, self.asked = project, list[Mark]()
+
+    def oldest(self, project: str) -> int:
+        return 1
+
+    async def see(self, project: str, upto: Mark, deadline: float) -> PastState | NotKept:
+        self.asked.append(upto)
+        return NotKept("it is older than what is kept") if upto.index < 1 else PastState(2, self.project, [])

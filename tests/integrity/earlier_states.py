@@ -1,0 +1,48 @@
+"""Asks for a project's state at an earlier entry of the recorded history, and knows the right hash."""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Callable, Iterator
+
+import msgspec
+
+from cluster.integrity import earlier_state
+from cluster.integrity.earlier_state import Answer, Earlier, Key, Question
+from cluster.storage import history as files
+from cluster.storage.history import Entry
+from swoosh import idempotency, state
+from swoosh.idempotency import LedgerEntry
+from tests.helpers.store_history import history
+
+
+def after(entry: int) -> dict[str, str]:
+    """The state hash of every project after an entry."""
+    records = (record for applied in history().applied[:entry] for record, _ in applied.records)
+    return {record.project: record.state_post_hash for record in records}
+
+
+Ledger = Callable[[str, str], LedgerEntry | None]
+
+
+def ask(question: Question, newer: list[Entry], ledger: Ledger) -> Answer:
+    """Put a question as a node does that has this ledger, and these entries that are not kept yet."""
+    answers = io.BytesIO()
+
+    def told() -> Iterator[bytes]:
+        if newer:
+            yield msgspec.msgpack.encode(newer)
+        yield msgspec.msgpack.encode([])
+        keys = msgspec.msgpack.decode(answers.getvalue()[files.LENGTH_BYTES :], type=list[Key])
+        found = [(*key, ledger(*key)) for key in keys]
+        yield msgspec.msgpack.encode([(name, key, idempotency.encode(row)) for name, key, row in found if row])
+
+    return earlier_state.answer(question, told(), answers, history().chart)
+
+
+LATER = 1 << 60
+
+
+def hash_in(answer: Answer) -> str | None:
+    assert isinstance(answer, Earlier), answer
+    return (answer.rows and msgspec.json.decode(answer.rows[0][1] or b"", type=state.Head).state_hash) or None

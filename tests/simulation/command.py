@@ -1,0 +1,23 @@
+"""Runs ``python -m chaos.simulation``, and reads its output."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+
+from cluster.runtime.children import python_command
+
+
+def simulate(*arguments: str, hash_seed: str = "0", **environment: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        python_command("chaos.simulation", *arguments),
+        env=os.environ | {"PYTHONHASHSEED": hash_seed, **environment},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+def trace_of(output: str) -> str:
+    [line] = [line for line in output.splitlines() if line.startswith("trace ")]
+    return line.split(",")[0]
