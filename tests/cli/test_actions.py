@@ -1,6 +1,6 @@
 """An action has the same effect on the page, as a command, in `swoosh review` and at an issue, also with a secret.
 
-tests/agents/test_pull_actions.py sends the same actions through a pull request.
+tests/agents/pull_requests/test_actions.py sends the same actions through a pull request.
 """
 
 import subprocess

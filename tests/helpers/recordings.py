@@ -1,4 +1,4 @@
-"""What the real agents print in each situation, kept in tests/agents/events, and what SWOOSH must make of it.
+"""What the real agents print in each situation, kept in tests/agents/adapters/events, and what SWOOSH must make of it.
 
 The tests of the real agents and those of their recordings have the same expectations. `make agent-events` records anew.
 """
@@ -10,7 +10,7 @@ from cluster.agents.policy.runs import Exit, Stop
 from swoosh.state import AttemptCause, Usage
 from tests.helpers.model import CACHED_TOKENS, INPUT_TOKENS, OUTPUT_TOKENS
 
-FOLDER = Path(__file__).parents[1] / "agents" / "events"
+FOLDER = Path(__file__).parents[1] / "agents" / "adapters" / "events"
 REPLIES = {
     "work": "The note is written.\nIt has one line.",
     "review": "The check passes.\n\nAPPROVE",

@@ -1,4 +1,4 @@
-"""`swoosh audit` with real git, on what real mergers have written. tests/agents/test_receipts.py has the forgeries."""
+"""`swoosh audit` with real git, on what real mergers have written. tests/agents/receipts/ has the forgeries."""
 
 from __future__ import annotations
 

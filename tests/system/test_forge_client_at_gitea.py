@@ -1,4 +1,4 @@
-"""What only Gitea does, tried with a real one. tests/agents/test_forge_contract.py has what all forges do."""
+"""What only Gitea does, tried with a real one. tests/agents/forges/test_contract.py has what all forges do."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""The command `swoosh take`, on what a real merger has merged. tests/agents/test_take.py has the obstacles."""
+"""The command `swoosh take`, on what a real merger has merged. tests/agents/take/test_take.py has the obstacles."""
 
 import asyncio
 import json

@@ -141,7 +141,12 @@ async def test_pre_commit_runs_its_hooks_and_can_be_installed_again(user):
 @needs("bwrap")
 @pytest.mark.skipif(os.geteuid() != 0, reason="the fast tests have run as an ordinary user")
 def test_the_sandbox_and_file_permissions_for_an_ordinary_user():
-    tests = ("tests/agents/test_sandbox.py", "tests/agents/test_saving.py", "-k", "sandbox or everything or read_only")
+    tests = (
+        "tests/agents/workspace/test_sandbox.py",
+        "tests/agents/workspace/test_saving.py",
+        "-k",
+        "sandbox or everything or read_only",
+    )
     with tempfile.TemporaryDirectory() as folder:
         os.chown(folder, NOBODY, NOBODY)
         ended = subprocess.run(

@@ -1,7 +1,7 @@
 """What a user may expect of the target, given what they have done to their branch.
 
 It knows only commits and lines of files, and nothing of how SWOOSH follows a branch. The simulation uses it with its
-fake of git, and tests/agents/test_following_property.py with the real one.
+fake of git, and tests/agents/following/test_random_histories.py with the real one.
 """
 
 from __future__ import annotations

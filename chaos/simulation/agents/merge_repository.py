@@ -1,4 +1,4 @@
-"""``MergeRepository`` in memory. tests/agents/test_merge_contract.py holds it to what the real one does.
+"""``MergeRepository`` in memory. tests/agents/merging/test_contract.py holds it to what the real one does.
 
 A clone of a remote has only the commits that it has fetched or written. A merger that uses another one gets an error,
 as it would from git.

@@ -1,4 +1,4 @@
-"""``Repository`` and ``Workspace`` in memory. tests/agents/test_contract.py holds them to what the real ones do.
+"""``Repository`` and ``Workspace`` in memory. tests/agents/workspace/test_contract.py compares them with real ones.
 
 Each call takes some virtual time and then happens at once, so a process can be killed or cancelled between any two. The
 gate applies the real rules of ``policy/submissions/gate_rules.py``. Hooks, setup commands and the sandbox are left out,

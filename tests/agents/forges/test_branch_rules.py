@@ -1,4 +1,4 @@
-"""The rules of a base branch and drafts, where forges differ. test_forge_contract.py has what they share."""
+"""The rules of a base branch and drafts, where forges differ. test_contract.py has what they share."""
 
 import pytest
 

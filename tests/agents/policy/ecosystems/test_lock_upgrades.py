@@ -1,4 +1,4 @@
-"""Whether a regenerated lock file has lost an upgrade. test_lock_conflicts.py has the same with a real tool."""
+"""Whether a regenerated lock file has lost an upgrade. merging/test_lock_conflicts.py uses a real tool."""
 
 import json
 

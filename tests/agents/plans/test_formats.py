@@ -12,8 +12,8 @@ from cluster.agents.plans.reading import parse_plan, plan_files, read_plan
 from cluster.agents.policy.plans.model import PlanError, PlanFormat
 from cluster.agents.policy.plans.validation import validate
 
-SAMPLES = Path(__file__).parent / "plan_samples"
-MANUAL = Path(__file__).parents[2] / "docs" / "plans.md"
+SAMPLES = Path(__file__).parent / "samples"
+MANUAL = Path(__file__).parents[3] / "docs" / "plans.md"
 SPEC_KIT, KIRO = "specs/001-loans/tasks.md", "kiro/reminders/tasks.md"
 
 

@@ -26,7 +26,7 @@ from swoosh.state import Usage
 from tests.helpers.private_keys import EC_KEY
 from tests.helpers.transcripts import GITHUB_TOKEN, entries_of, write
 
-RECORDINGS = Path(__file__).with_name("events")
+RECORDINGS = Path(__file__).parents[1] / "adapters" / "events"
 
 
 class Run:

@@ -1,4 +1,4 @@
-"""The rules of the submission gate, without git. test_gate.py has them with it."""
+"""The rules of the submission gate, without git. workspace/test_gate.py has them with it."""
 
 import pytest
 
