@@ -38,7 +38,7 @@ from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.pull_requests.base_branch import BaseBranch
 from cluster.agents.pull_requests.driver import PULL_REQUEST_WARNINGS, PullRequestDriver
 from cluster.agents.pull_requests.rule import DeliveryRule, Standby
-from cluster.agents.target.keeper import TargetKeeper
+from cluster.agents.target_branch.keeper import TargetKeeper
 from cluster.runtime.clock import Bell, Clock
 from cluster.runtime.together import end_all
 from swoosh.client import Unavailable

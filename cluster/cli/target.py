@@ -21,7 +21,7 @@ from swoosh.client import Board, Client, Key
 from swoosh.state import MergeWarning, RebuildChoice
 
 if TYPE_CHECKING:
-    from cluster.agents.target.policy.reset import Reset
+    from cluster.agents.target_branch.policy.reset import Reset
 
 _ANSWERED = {
     RebuildChoice.KEEP: "To be carried over",
@@ -51,8 +51,8 @@ def reset(connection: Connection, project: str, key: Key, revision: str | None, 
     and commits, and asks first. The discarded work stays on a branch swoosh/discarded/….
     """
     from cluster.agents.merging.repository import GitMergeRepository
-    from cluster.agents.target.policy.reset import reset_lines
-    from cluster.agents.target.reset import TargetResetter
+    from cluster.agents.target_branch.policy.reset import reset_lines
+    from cluster.agents.target_branch.reset import TargetResetter
 
     home = users_home("target reset")
 

@@ -12,7 +12,7 @@ from cluster.agents.receipts.history import read_history
 from cluster.agents.revert.request import revert_task
 from cluster.agents.take.outstanding import outstanding
 from cluster.agents.take.taker import Request
-from cluster.agents.target.reset import TargetResetter
+from cluster.agents.target_branch.reset import TargetResetter
 from tests.helpers.forge_team import LINES, plan, subjects, team
 from tests.helpers.merging import sure
 from tests.helpers.removal import remove_finished

@@ -8,8 +8,8 @@ from cluster.agents.home import home_of
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.tasks.revert import source_for
-from cluster.agents.target.policy.reset import backup_branch, reset_lines
-from cluster.agents.target.reset import TargetResetter
+from cluster.agents.target_branch.policy.reset import backup_branch, reset_lines
+from cluster.agents.target_branch.reset import TargetResetter
 from tests.helpers.merging import Story, sure
 
 
@@ -109,7 +109,7 @@ async def test_work_that_is_merged_while_the_user_decides_is_not_discarded_unsee
 
 @pytest.mark.parametrize("has_merger", [False, True])
 async def test_a_reset_that_was_killed_between_its_steps_is_finished_by_the_next(story, monkeypatch, has_merger):
-    monkeypatch.setattr("cluster.agents.target.reset.TASKS_PER_STEP", 1)
+    monkeypatch.setattr("cluster.agents.target_branch.reset.TASKS_PER_STEP", 1)
     resetter, plan = await planned(story, "main")
     board = story.board()
     take_step = board.reset_target

@@ -37,8 +37,8 @@ from cluster.agents.policy.submissions import gate_rules
 from cluster.agents.runner import planning, planning_prompt, prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost
 from cluster.agents.runner.worker import Worker
-from cluster.agents.target import keeper
-from cluster.agents.target.keeper import TargetKeeper
+from cluster.agents.target_branch import keeper
+from cluster.agents.target_branch.keeper import TargetKeeper
 from swoosh import budgets, catalog
 from swoosh.client.tasks import Seen
 from swoosh.regions.board import attempts, goals, retries, returns, submissions, usage

@@ -13,7 +13,7 @@ from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.policy.changelogs.merge import is_changelog
 from cluster.agents.policy.commits.model import Commit
 from cluster.agents.policy.merging.target import TARGET, Target
-from cluster.agents.target.keeper import lags_behind_reset
+from cluster.agents.target_branch.keeper import lags_behind_reset
 from swoosh.client.tasks import Seen
 from swoosh.state import Following, MergeQueue, TaskState
 

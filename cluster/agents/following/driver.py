@@ -22,7 +22,7 @@ from cluster.agents.merging.notes import Notes
 from cluster.agents.merging.progress import Progress
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.merging.target import TARGET, Target
-from cluster.agents.target.keeper import DoesNotFit, TargetKeeper, rebuilt_branch
+from cluster.agents.target_branch.keeper import DoesNotFit, TargetKeeper, rebuilt_branch
 from swoosh.client.tasks import WorkLocation
 from swoosh.state import MergeWarning
 

@@ -14,7 +14,7 @@ from cluster.agents.merging.messages import Messages
 from cluster.agents.merging.progress import Progress
 from cluster.agents.merging.rebasing import carried_commit
 from cluster.agents.policy.merging.target import Target, is_merge_of, landed
-from cluster.agents.target.keeper import TargetKeeper
+from cluster.agents.target_branch.keeper import TargetKeeper
 
 _LATEST_COMMITS = 4 * BATCH_MAX
 """Among how many of the target's commits a merge that was not reported yet is looked for."""

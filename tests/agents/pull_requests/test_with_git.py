@@ -15,7 +15,7 @@ from cluster.agents.receipts.format import parse_commit
 from cluster.agents.revert.reverter import Reverter
 from cluster.agents.runner import prompts
 from cluster.agents.take.manual_merge import takeover
-from cluster.agents.target.reset import TargetResetter
+from cluster.agents.target_branch.reset import TargetResetter
 from swoosh.state import Delivery
 from tests.helpers.forge_team import LINES, read, team
 from tests.helpers.merging import sure

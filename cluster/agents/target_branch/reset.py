@@ -18,8 +18,8 @@ from cluster.agents.policy.merging.target import TARGET, is_merge_of, position_o
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.text import SHORT, listed, one_line
 from cluster.agents.steps import refused_by
-from cluster.agents.target.keeper import lags_behind_reset
-from cluster.agents.target.policy.reset import Reset, to_drop, unfinished_reverts
+from cluster.agents.target_branch.keeper import lags_behind_reset
+from cluster.agents.target_branch.policy.reset import Reset, to_drop, unfinished_reverts
 from swoosh import limits
 from swoosh.client import Accepted, Board
 from swoosh.client.tasks import Seen
