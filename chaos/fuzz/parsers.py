@@ -250,7 +250,7 @@ PARSERS = {
     "configuration": Parser(
         _file(lambda path: config.load(path, {}), "swoosh.toml"), _configuration, (config.Misconfigured,)
     ),
-    "vote": Parser(_json(hmmm_votes.read), _votes),
+    "vote": Parser(_json(hmmm_votes.parse_message), _votes),
     "token": Parser(_text(_identify), lambda: [f"Bearer {JWT}".encode()], (bearer_tokens.Unknown,)),
     "service tokens": Parser(
         _text(bearer_tokens.service_tokens),

@@ -33,7 +33,7 @@ from cluster.chaos.proxies import Proxies
 from cluster.chaos.result import Result, Run
 from cluster.chaos.run import observe, working
 from cluster.chaos.traffic import Traffic
-from cluster.providers.broker import Access
+from cluster.providers.broker import BrokerAccess
 from cluster.providers.nats import Nats
 from cluster.runtime.children import PACKAGES
 from cluster.runtime.clock import SystemClock
@@ -160,7 +160,7 @@ async def world(
             url = f"nats://{broker.address}"
             unheard: Callable[[str], object] = str  # that beats are lost while the broker is stopped
             playing = asyncio.ensure_future(
-                play(Nats(Access()), url, score, SystemClock(), span=span, complain=unheard)
+                play(Nats(BrokerAccess()), url, score, SystemClock(), span=span, complain=unheard)
             )
             stack.push_async_callback(end_all, [playing])
             for variables in cluster.environment.values():

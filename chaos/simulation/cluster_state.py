@@ -39,7 +39,7 @@ def is_license_seen_to(hosts: Iterable[NodeHost]) -> bool:
     if leader is None:
         return False
     registry = leader.node.machine.registry
-    has_asked = any(isinstance(each, Kaching) and each.trouble for each in leader.node.providers)
+    has_asked = any(isinstance(each, Kaching) and each.problem for each in leader.node.providers)
     return has_asked or registry.fact("license", registry.cluster_id) is not None
 
 

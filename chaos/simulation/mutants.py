@@ -321,17 +321,17 @@ def _call_an_unanswered_record_delivered() -> None:
     def make(original: Any) -> Any:
         async def send(self: Any, record: Any, taken: Any) -> None:
             await original(self, record, taken)
-            if taken.trouble is not None:
-                taken.trouble = None
+            if taken.problem is not None:
+                taken.problem = None
                 taken.delivered.append(record)
 
         return send
 
-    wrap(sinks.Http, "_send", make)
+    wrap(sinks.HttpSink, "_send_record", make)
 
 
 def _sleep_through_a_void_license() -> None:
-    wrap(kaching, "LOOK_SECONDS", lambda _: 60.0)
+    wrap(kaching, "POLL_SECONDS", lambda _: 60.0)
 
 
 # --- sockets and files ------------------------------------------------------------------------------------------------
@@ -365,7 +365,7 @@ def _expect_only_utf_8() -> None:
 
 
 def _let_no_council_rest() -> None:
-    wrap(Watchlist, "rest", lambda _: lambda _self, _project: None)
+    wrap(Watchlist, "mark_idle", lambda _: lambda _self, _project: None)
 
 
 MUTANTS: dict[str, Mutant] = {

@@ -22,11 +22,11 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from chaos.simulation.http import connect, serve
 from chaos.simulation.process import CURRENT
 from chaos.simulation.virtual_time import VirtualLoop
-from cluster.providers.archive import Archive
-from cluster.providers.bubble import Bubble
-from cluster.providers.environment import Hook
-from cluster.providers.kaching import Terms
-from cluster.providers.system import System
+from cluster.providers.archive import ArchiveSettings
+from cluster.providers.bubble import BubbleSettings
+from cluster.providers.environment import EffectReceiverSettings
+from cluster.providers.kaching import KachingSettings
+from cluster.providers.system import SystemSettings
 from cluster.runtime.clock import Clock
 from cluster.security.node_key import NodeKey
 from cluster.standins.kaching import Authority, application
@@ -134,13 +134,13 @@ class OutsideSystems:
 
     # --- what nodes are configured with -------------------------------------------------------------------------------
 
-    def tables(self) -> tuple[System, ...]:
+    def tables(self) -> tuple[SystemSettings, ...]:
         """How nodes reach these systems."""
         return (
-            Terms(URLS["kaching"], LICENSE, SECRET, self.authority.public_key),
-            Hook(URLS["environment"], timeout_ms=2_000, every_ms=2_000),
-            Bubble(url=f"{URLS['bubble']}/records"),
-            Archive(path="/archive"),
+            KachingSettings(URLS["kaching"], LICENSE, SECRET, self.authority.public_key),
+            EffectReceiverSettings(URLS["environment"], timeout_ms=2_000, every_ms=2_000),
+            BubbleSettings(url=f"{URLS['bubble']}/records"),
+            ArchiveSettings(path="/archive"),
         )
 
     def has_everything(self, machine: Machine) -> bool:

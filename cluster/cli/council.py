@@ -22,7 +22,7 @@ from cluster.cli.options import Command, yes_option
 from cluster.cli.project_options import key_option, project_option
 from cluster.cli.propose import Step, signs
 from cluster.cli.queries import state_of
-from cluster.providers.hmmm_votes import VOTE, certificate, is_signed, read
+from cluster.providers.hmmm_votes import VOTE, build_certificate_inputs, is_signed, parse_message
 from cluster.runtime.clock import SystemClock
 from swoosh import canonical
 from swoosh.client import Client, Key
@@ -200,7 +200,7 @@ def _votes(lines: Iterable[bytes]) -> Iterator[Vote]:
     """The votes among the messages, one a line. Other messages are skipped."""
     for line in lines:
         try:
-            found = read(canonical.parse(line, "message"))
+            found = parse_message(canonical.parse(line, "message"))
         except Malformed as error:
             say(f"  not counted: {error}")
             continue
@@ -219,5 +219,5 @@ def _result(asked: Poll, votes: list[Vote], reason: str) -> Step:
     about: dict[str, Any] = {"threshold": asked.threshold} if asked.motion == APPROVE else {"reason": reason}
     if asked.motion.startswith(EJECT):
         about["role"] = asked.motion.removeprefix(EJECT)
-    inputs = {**certificate(asked, votes), **about}
+    inputs = {**build_certificate_inputs(asked, votes), **about}
     return Step(asked.transition, inputs, asked.project, idem_key=f"certify:{asked.transition}:{asked.election}")

@@ -13,14 +13,14 @@ from ipaddress import ip_network
 from typing import Literal
 
 from cluster.config.values import is_address, is_host_name, is_listen_address
-from cluster.providers.archive import Archive
-from cluster.providers.backbeat import Settings as Backbeat
-from cluster.providers.bubble import Bubble
-from cluster.providers.environment import Hook
-from cluster.providers.issue_settings import Issues
-from cluster.providers.kaching import Terms
-from cluster.providers.mcp import Servers
-from cluster.providers.slurp import Slurp
+from cluster.providers.archive import ArchiveSettings
+from cluster.providers.backbeat import BackbeatSettings as Backbeat
+from cluster.providers.bubble import BubbleSettings
+from cluster.providers.environment import EffectReceiverSettings
+from cluster.providers.issue_settings import IssueSettings
+from cluster.providers.kaching import KachingSettings
+from cluster.providers.mcp import McpSettings
+from cluster.providers.slurp import SlurpSettings
 from cluster.providers.system import is_http_url
 from cluster.providers.whoosh_settings import WhooshTable
 from cluster.raft.replica import Timing
@@ -217,14 +217,14 @@ class File(Section, frozen=True, kw_only=True):
     policy: Live[Policy] = Policy()
     outbound: Outbound = Outbound()
     traces: Traces = Traces()
-    environment: Live[Hook] = Hook()
-    kaching: Live[Terms] = Terms()
+    environment: Live[EffectReceiverSettings] = EffectReceiverSettings()
+    kaching: Live[KachingSettings] = KachingSettings()
     backbeat: Live[Backbeat] = Backbeat()
-    mcp: Live[Servers] = Servers()
-    bubble: Live[Bubble] = Bubble()
-    slurp: Live[Slurp] = Slurp()
-    archive: Live[Archive] = Archive()
-    issues: Live[Issues] = Issues()
+    mcp: Live[McpSettings] = McpSettings()
+    bubble: Live[BubbleSettings] = BubbleSettings()
+    slurp: Live[SlurpSettings] = SlurpSettings()
+    archive: Live[ArchiveSettings] = ArchiveSettings()
+    issues: Live[IssueSettings] = IssueSettings()
     whoosh: WhooshTable = WhooshTable()
 
     def faults(self) -> Iterator[str]:

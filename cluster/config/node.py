@@ -17,9 +17,9 @@ from cluster.config.file import MIB, File, Outbound
 from cluster.config.files import Files
 from cluster.config.reader import read, read_toml
 from cluster.config.values import Address, Misconfigured, parse_address
-from cluster.providers.issue_settings import Issues
-from cluster.providers.system import System
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.issue_settings import IssueSettings
+from cluster.providers.system import SystemSettings
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.raft.replica import Timing
 from cluster.raft.retention import Keep
 from cluster.runtime.clock import Clock
@@ -88,9 +88,9 @@ class Config:
     hosts: frozenset[str]
     policy: Policy
     outbound: Outbound
-    systems: tuple[System, ...]
-    issues: Issues
-    whoosh: Whoosh
+    systems: tuple[SystemSettings, ...]
+    issues: IssueSettings
+    whoosh: WhooshSettings
     notices: tuple[str, ...]
 
     @property
@@ -189,7 +189,7 @@ def configured(file: File, folder: Path, notices: tuple[str, ...] = (), *, crede
     """
     data, identity = folder / file.data, folder / file.identity
     tables = ((name, getattr(file, name)) for name in file.__struct_fields__)
-    systems = {name: table for name, table in tables if isinstance(table, System)}
+    systems = {name: table for name, table in tables if isinstance(table, SystemSettings)}
     is_handed_over = bool(credentials) and identity.parent == Path(credentials)
     files = Files(folder, Vault(identity, is_handed_over), used=set())
     read_tokens = _read_tokens(files, file.http.read_tokens)
@@ -229,7 +229,7 @@ def configured(file: File, folder: Path, notices: tuple[str, ...] = (), *, crede
             systems=tuple(opened(system, name, folder, files.secret) for name, system in systems.items()),
             issues=file.issues.load(files),
             whoosh=file.whoosh.load(files),
-            notices=(*notices, *(notice for system in systems.values() for notice in system.notices())),
+            notices=(*notices, *(notice for system in systems.values() for notice in system.startup_warnings())),
         )
     except Malformed as error:
         raise Misconfigured(error.reason) from None

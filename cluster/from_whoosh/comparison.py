@@ -86,9 +86,9 @@ class Listed(NamedTuple):
             return next((self._project(task) for task in self.tasks if str(task.get("id")) == event.task), "")
         for document in self.projects:
             name = legacy.project_name(document)
-            if event.project in (name, lenient.text(document, "name", "project_name")) and event.project:
+            if event.project in (name, lenient.get_text(document, "name", "project_name")) and event.project:
                 return name
-            if not event.project and lenient.text(document, "repository") in event.repositories:
+            if not event.project and lenient.get_text(document, "repository") in event.repositories:
                 return name
         return ""
 
@@ -98,7 +98,7 @@ class Listed(NamedTuple):
 
     def _project(self, task: Mapping[str, Any]) -> str:
         """The project of a task, by its repository if it does not name one."""
-        named, where = lenient.text(task, "project_id", "council_id"), lenient.text(task, "repository")
+        named, where = lenient.get_text(task, "project_id", "council_id"), lenient.get_text(task, "repository")
         there = (legacy.project_name(each) for each in self.projects if where and each.get("repository") == where)
         return named or next(there, "")
 
@@ -150,7 +150,7 @@ class Comparison:
         new = [document for document in listed if legacy.project_name(document) not in self._shadows]
         for name in names:
             self._shadows.setdefault(name, Shadow(self._first_regions))
-        self._assign(Listed(listed, tasks), {lenient.text(each, "repository"): each for each in new}, now_ms)
+        self._assign(Listed(listed, tasks), {lenient.get_text(each, "repository"): each for each in new}, now_ms)
         self._first_regions = ProjectRegions()
         for name in self._due(names):
             there = await self._there(read, name, Listed(listed, tasks).tasks_of(name))
@@ -198,7 +198,7 @@ class Comparison:
         if council is None:
             return ProjectRegions()
         made = await read(f"/api/v1/councils/{quote(name, safe='')}/artifacts")
-        return legacy.regions(council, tasks, lenient.objects(made or {}, "artifacts"))
+        return legacy.regions(council, tasks, lenient.get_object_list(made or {}, "artifacts"))
 
     # --- one project --------------------------------------------------------------------------------------------------
 

@@ -22,7 +22,7 @@ from cluster.http.whoosh import briefs, councils, issues, results, teams, webhoo
 from cluster.http.whoosh.results import Ending
 from cluster.http.whoosh.unserved import ROUTES
 from cluster.providers import lenient
-from cluster.providers.whoosh_settings import PREFIX, Whoosh
+from cluster.providers.whoosh_settings import PREFIX, WhooshSettings
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hashing import digest
@@ -42,7 +42,7 @@ class Mirrored(NamedTuple):
         return self.method not in responses.READS and not self.path.startswith("/api/v1/agents/")
 
 
-def event_of(mirrored: Mirrored, whoosh: Whoosh) -> Event | None:
+def event_of(mirrored: Mirrored, whoosh: WhooshSettings) -> Event | None:
     """The transition that a request asks for; None if SWOOSH changes nothing for such a request either.
 
     Raises:
@@ -68,53 +68,53 @@ def _part(event: Event) -> PartName:
 _Said = Mapping[str, Any]
 
 
-def _council(whoosh: Whoosh, now_ms: int, _: str, said: _Said) -> Event:
+def _council(whoosh: WhooshSettings, now_ms: int, _: str, said: _Said) -> Event:
     wanted = councils.opportunity(whoosh, now_ms, said)
-    given = lenient.text(said, "council_id", "project_id", "id")
-    name = given or lenient.text(said, "project_name", "name")
+    given = lenient.get_text(said, "council_id", "project_id", "id")
+    name = given or lenient.get_text(said, "project_name", "name")
     where = (wanted.repository,) if wanted.repository and not given else ()
     return Event("COUNCIL_PROFILES_LOADED", councils.created(name, wanted).inputs, project=name, repositories=where)
 
 
-def _project(whoosh: Whoosh, now_ms: int, named: str, said: _Said) -> Event:
+def _project(whoosh: WhooshSettings, now_ms: int, named: str, said: _Said) -> Event:
     return replace(_council(whoosh, now_ms, named, said), transition="PROJECT_CREATED")
 
 
-def _role(_: Whoosh, __: int, council: str, said: _Said) -> Event:
-    role, agent = lenient.text(said, "role_name", "role", longest=limits.NAME_CHARS_MAX), _agent(said)
+def _role(_: WhooshSettings, __: int, council: str, said: _Said) -> Event:
+    role, agent = lenient.get_text(said, "role_name", "role", max_chars=limits.NAME_CHARS_MAX), _agent(said)
     return Event("COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent}, PREFIX + agent, council)
 
 
-def _claim(_: Whoosh, __: int, task: str, said: _Said) -> Event:
+def _claim(_: WhooshSettings, __: int, task: str, said: _Said) -> Event:
     return Event("EXECUTION_TASK_CLAIMED", {"task": legacy.task_name(task)}, PREFIX + _agent(said), task=task)
 
 
-def _complete(_: Whoosh, __: int, task: str, said: _Said) -> Event:
+def _complete(_: WhooshSettings, __: int, task: str, said: _Said) -> Event:
     inputs, principal, ending = {"task": legacy.task_name(task)}, PREFIX + _agent(said), results.ending(said)
     if ending is not Ending.COMPLETED:
         return Event("EXECUTION_TASK_RELEASED", inputs, principal, task=task, failed=ending is Ending.FAILED)
-    inputs["evidence"], result = results.evidence(said), legacy.result_hash(lenient.text(said, "result"))
+    inputs["evidence"], result = results.evidence(said), legacy.result_hash(lenient.get_text(said, "result"))
     return Event("EXECUTION_TASK_COMPLETED", inputs, principal, task=task, result=result)
 
 
-def _submit(_: Whoosh, __: int, team: str, said: _Said) -> Event:
+def _submit(_: WhooshSettings, __: int, team: str, said: _Said) -> Event:
     inputs = {"plan_hash": digest("legacy-plan", "none"), "artifacts": teams.artifacts(said)}
     return Event("EXECUTION_SUBMITTED", inputs, PREFIX + _agent(said), team)
 
 
-def _ingest(_: Whoosh, __: int, ___: str, said: _Said) -> Event:
+def _ingest(_: WhooshSettings, __: int, ___: str, said: _Said) -> Event:
     """Only the issue is compared, since WHOOSH lists no other sources."""
     issue = issues.read(said)
     return Event(
         "INGESTION_SOURCES_RESOLVED",
         {"sources": [issue.address] if issue and issue.address else []},
-        project=lenient.text(said, "project_id", "council_id", "project"),
+        project=lenient.get_text(said, "project_id", "council_id", "project"),
         repositories=issues.repositories(said),
         issue=legacy.compared_details(issue.labels, issue.priority) if issue else None,
     )
 
 
-def _webhook(whoosh: Whoosh, now_ms: int, _: str, said: _Said) -> Event | None:
+def _webhook(whoosh: WhooshSettings, now_ms: int, _: str, said: _Said) -> Event | None:
     event = WEBHOOK_READERS["gitea"].read_event(Document(said))
     if briefs.is_brief(event):
         inputs = councils.created(briefs.project_of(event), briefs.brief(whoosh, now_ms, event)).inputs
@@ -124,13 +124,13 @@ def _webhook(whoosh: Whoosh, now_ms: int, _: str, said: _Said) -> Event | None:
 
 
 def _agent(said: _Said) -> str:
-    agent = lenient.text(said, "agent_id", "agent", "id", "agent_name", longest=limits.NAME_CHARS_MAX)
+    agent = lenient.get_text(said, "agent_id", "agent", "id", "agent_name", max_chars=limits.NAME_CHARS_MAX)
     if not agent:
         raise Malformed("the request names no agent")
     return agent
 
 
-_ROUTES: tuple[tuple[str, Callable[[Whoosh, int, str, _Said], Event | None]], ...] = (
+_ROUTES: tuple[tuple[str, Callable[[WhooshSettings, int, str, _Said], Event | None]], ...] = (
     ("/api/v1/projects", _project),
     ("/api/v1/opportunities/council", _council),
     ("/api/v1/councils/(?P<id>[^/]+)/claims", _role),

@@ -78,7 +78,7 @@ async def pages(read: Read, name: str) -> list[dict[str, Any]]:
     found: list[dict[str, Any]] = []
     while True:
         document = await read(f"/api/v1/{name}?limit={PAGE}&offset={len(found)}") or {}
-        rows = lenient.objects(document, name)
+        rows = lenient.get_object_list(document, name)
         found += rows
         total = document.get("total")
         if not rows or not isinstance(total, int) or len(found) >= total:
@@ -95,7 +95,7 @@ PROJECT_IDS = ("id", "project_id", "council_id")
 
 def project_name(document: Mapping[str, Any]) -> str:
     """The id of a project or council."""
-    return lenient.text(document, *PROJECT_IDS)
+    return lenient.get_text(document, *PROJECT_IDS)
 
 
 def written_id(document: Mapping[str, Any], *names: str) -> str:
@@ -109,16 +109,16 @@ def regions(
 ) -> ProjectRegions:
     """A project as SWOOSH would hold it, from WHOOSH's answers about its council, tasks and artifacts."""
     core, optional = _roles(council, "core_roles"), _roles(council, "optional_roles")
-    brief = lenient.text(council, "project_brief", "brief")
-    board = {task_name(lenient.text(task, "id")): _on_board(listed_task(task)) for task in tasks}
-    submitted = [lenient.text(made, "reference", "hash") for made in artifacts if made.get("kind") == "submission"]
+    brief = lenient.get_text(council, "project_brief", "brief")
+    board = {task_name(lenient.get_text(task, "id")): _on_board(listed_task(task)) for task in tasks}
+    submitted = [lenient.get_text(made, "reference", "hash") for made in artifacts if made.get("kind") == "submission"]
     return ProjectRegions(
         meta=Meta(
             phase="CREATED",
             brief=brief or project_name(council),
-            repository=lenient.text(council, "repository"),
+            repository=lenient.get_text(council, "repository"),
             planned_roles=core,
-            formation=Formation(tuple(sorted(optional)), lenient.moment_ms(council, "formation_deadline")),
+            formation=Formation(tuple(sorted(optional)), lenient.get_time_ms(council, "formation_deadline")),
         ),
         council=Council(claims={role: Claim(agent, PREFIX + agent) for role, agent in _holders(council)}),
         tasks=Tasks(entries=MerkleMap(board)),
@@ -131,19 +131,21 @@ def regions(
 def task_name(theirs: str) -> str:
     """What a task of WHOOSH is called here. Names have no spaces here, and those of WHOOSH begin with the project's."""
     name = theirs if lenient.is_name(theirs) else quote(theirs)
-    return name if len(name) <= limits.NAME_CHARS_MAX else lenient.project_id(theirs)  # cut, with a hash of the whole
+    return (
+        name if len(name) <= limits.NAME_CHARS_MAX else lenient.derive_project_id(theirs)
+    )  # cut, with a hash of the whole
 
 
 def _roles(council: Mapping[str, Any], kind: str) -> tuple[str, ...]:
-    named = (lenient.text(role, "role_name", "name") for role in lenient.objects(council, kind))
+    named = (lenient.get_text(role, "role_name", "name") for role in lenient.get_object_list(council, kind))
     return tuple(filter(None, named))
 
 
 def _holders(council: Mapping[str, Any]) -> list[tuple[str, str]]:
     held = [
-        (lenient.text(each, "role_name", "role"), lenient.text(each, "agent_id", "agent"))
+        (lenient.get_text(each, "role_name", "role"), lenient.get_text(each, "agent_id", "agent"))
         for kind in ("core_roles", "optional_roles", "members")
-        for each in lenient.objects(council, kind)
+        for each in lenient.get_object_list(council, kind)
     ]
     return [(role, agent) for role, agent in held if role and agent]
 
@@ -191,22 +193,24 @@ def issue_key(address: str) -> str:
 
 def listed_task(row: Mapping[str, Any], project: str = "") -> ListedTask:
     """Read a task of the project with this id."""
-    named = (lenient.text(label, "name") for label in lenient.objects(row, "labels"))
-    title, text = lenient.text(row, "title", "description") or "task", lenient.text(row, "description")
+    named = (lenient.get_text(label, "name") for label in lenient.get_object_list(row, "labels"))
+    title, text = lenient.get_text(row, "title", "description") or "task", lenient.get_text(row, "description")
     result = row.get("result")
     return ListedTask(
         id=written_id(row, "id"),
         name=written_id(row, "id").removeprefix(f"{project}."),
         title=title,
-        address=lenient.text(row, "issue_url"),
+        address=lenient.get_text(row, "issue_url"),
         text="" if text == title else text,
-        repository=lenient.text(row, "repository"),
-        labels=tuple(filter(None, (*lenient.texts(row, "labels"), *named))),
-        priority=lenient.text(row, "priority"),
-        status=lenient.text(row, "status").lower(),
-        agent=lenient.text(row, "claimed_by"),
-        evidence=lenient.text(row, "evidence"),
-        result=msgspec.json.encode(result).decode() if isinstance(result, dict | list) else lenient.text(row, "result"),
+        repository=lenient.get_text(row, "repository"),
+        labels=tuple(filter(None, (*lenient.get_text_list(row, "labels"), *named))),
+        priority=lenient.get_text(row, "priority"),
+        status=lenient.get_text(row, "status").lower(),
+        agent=lenient.get_text(row, "claimed_by"),
+        evidence=lenient.get_text(row, "evidence"),
+        result=msgspec.json.encode(result).decode()
+        if isinstance(result, dict | list)
+        else lenient.get_text(row, "result"),
     )
 
 
@@ -215,11 +219,11 @@ def tasks_by_project(
 ) -> dict[str, list[ListedTask]]:
     """The tasks of each project, by its id as written. A task that names no project belongs to that of its
     repository."""
-    owners = {lenient.text(each, "repository"): written_id(each, *PROJECT_IDS) for each in reversed(projects)}
+    owners = {lenient.get_text(each, "repository"): written_id(each, *PROJECT_IDS) for each in reversed(projects)}
     owners.pop("", None)
     found: dict[str, list[ListedTask]] = {}
     for row in tasks:
-        project = written_id(row, "project_id", "council_id") or owners.get(lenient.text(row, "repository"), "")
+        project = written_id(row, "project_id", "council_id") or owners.get(lenient.get_text(row, "repository"), "")
         found.setdefault(project, []).append(listed_task(row, project))
     return found
 

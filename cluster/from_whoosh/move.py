@@ -53,8 +53,8 @@ class Project(NamedTuple):
 class Side(NamedTuple):
     """What one side holds: its projects, by the ids that it gives them, and what its agents said when they registered.
 
-    WHOOSH's ids may hold any characters. `lenient.project_id` turns one into the cluster's id, and leaves the cluster's
-    own ids as they are. So two ids mean the same project if it turns both into the same one.
+    WHOOSH's ids may hold any characters. `lenient.derive_project_id` turns one into the cluster's id, and leaves the
+    cluster's own ids as they are. So two ids mean the same project if it turns both into the same one.
     """
 
     projects: Mapping[str, Project]
@@ -83,13 +83,13 @@ async def side(read: Read, *, like: Side | None = None, of_cluster: bool = False
 
     ``of_cluster`` says that it is a cluster, where earlier releases may have stored issues only as sources.
     """
-    wanted = None if like is None else set(map(lenient.project_id, like.projects))
-    agents = {lenient.text(each, "agent_id", "id"): each for each in await pages(read, "agents")}
+    wanted = None if like is None else set(map(lenient.derive_project_id, like.projects))
+    agents = {lenient.get_text(each, "agent_id", "id"): each for each in await pages(read, "agents")}
     rows, projects = await pages(read, "tasks"), await pages(read, "projects")
     tasks, found = legacy.tasks_by_project(projects, rows), {}
     for document in projects:
         name = legacy.written_id(document, *legacy.PROJECT_IDS)
-        if not name.strip() or (wanted is not None and lenient.project_id(name) not in wanted):
+        if not name.strip() or (wanted is not None and lenient.derive_project_id(name) not in wanted):
             continue
         council = await read(f"/api/v1/councils/{quote(name, safe='')}") or {}
         held = Project(council, legacy.regions(council, (), ()), tasks.get(name, ()))
@@ -111,7 +111,7 @@ def _issues_among(sources: Sequence[str], held: Project) -> Iterator[ListedTask]
             continue
         has_issues = any(each.startswith(f"{key}/") for each in (*known, *sources) if each != source)
         if not has_issues and place(source) != place(held.regions.meta.repository):
-            yield ListedTask(id=source, name=lenient.project_id(source), title=source, address=source)
+            yield ListedTask(id=source, name=lenient.derive_project_id(source), title=source, address=source)
 
 
 async def move(held: Side, target: Read, ask: Ask, results: Results, to: Destination) -> None:
@@ -168,9 +168,9 @@ class _Pair(NamedTuple):
 def steps(source: Side, target: Side, to: Destination) -> Iterator[Step]:
     """What the target lacks, in the order in which it can be made."""
     yield from _agents(source, target)
-    ids = {lenient.project_id(name): name for name in sorted(target.projects, key=_is_other)}
+    ids = {lenient.derive_project_id(name): name for name in sorted(target.projects, key=_is_other)}
     for name, held in sorted(source.projects.items()):
-        own = lenient.project_id(name)
+        own = lenient.derive_project_id(name)
         there = target.projects[ids[own]] if own in ids else Project({}, ProjectRegions(), ())
         pair = _Pair(name, held, ids.get(own, own), there)
         if own not in ids:
@@ -182,7 +182,7 @@ def steps(source: Side, target: Side, to: Destination) -> Iterator[Step]:
 
 def _is_other(name: str) -> bool:
     """Whether the cluster has another id for a project. If WHOOSH has one under each id, this is the original."""
-    return lenient.project_id(name) != name
+    return lenient.derive_project_id(name) != name
 
 
 def _agents(source: Side, target: Side) -> Iterator[Step]:
@@ -226,7 +226,9 @@ def _issue(task: ListedTask, own: str, numbers: set[str]) -> dict[str, Any]:
     issue = {"number": task.number, "title": task.title, **{name: value for name, value in given.items() if value}}
     if own and task.repository and place(task.repository) != own:  # it has numbers of its own
         return {"issue": issue, "repository": task.repository}
-    number = lenient.project_id(task.address or f"task {task.id}") if task_id(task.number) in numbers else task.number
+    number = (
+        lenient.derive_project_id(task.address or f"task {task.id}") if task_id(task.number) in numbers else task.number
+    )
     numbers.add(task_id(number))
     return {"issue": {**issue, "number": number}}
 
@@ -250,14 +252,14 @@ def _project(name: str, held: Project) -> dict[str, Any]:
         described = ("agent_name", "description", "required_skills")
         return [
             {"role_name": role, **{field: each[field] for field in described if each.get(field)}}
-            for each in lenient.objects(held.council, kind)
-            if (role := lenient.text(each, "role_name", "name"))
+            for each in lenient.get_object_list(held.council, kind)
+            if (role := lenient.get_text(each, "role_name", "name"))
         ]
 
     meta, formation = held.regions.meta, held.regions.meta.formation
     asked = {
         "project_id": name,
-        "project_name": lenient.text(held.council, "project_name") or name,
+        "project_name": lenient.get_text(held.council, "project_name") or name,
         "project_brief": meta.brief,
         "repository": meta.repository,
         "core_roles": roles("core_roles"),
@@ -279,6 +281,6 @@ def briefs(results: Results) -> dict[str, str]:
     found: dict[str, list[str]] = {}
     for step in results:
         if step.adds is not None and step.request is None:
-            lines = found.setdefault(lenient.project_id(step.project), [f"# {in_line(step.project)}\n\n"])
+            lines = found.setdefault(lenient.derive_project_id(step.project), [f"# {in_line(step.project)}\n\n"])
             lines.append(brief_item(step.adds))
     return {project_id: "".join(dict.fromkeys(lines)) for project_id, lines in found.items()}

@@ -1,8 +1,8 @@
 """WHOOSH's ids of the projects and tasks that have another id here.
 
-A project may be called `Atlas Three` at WHOOSH. That is no project id, so SWOOSH makes one (`lenient.project_id`), and
-callers who got it use it from then on. WHOOSH only knows its own, so calls that go there are translated.
-The same holds for the task of an issue, to which each side gives an id of its own.
+A project may be called `Atlas Three` at WHOOSH. That is no project id, so SWOOSH makes one
+(`lenient.derive_project_id`), and callers who got it use it from then on. WHOOSH only knows its own, so calls that go
+there are translated. The same holds for the task of an issue, to which each side gives an id of its own.
 """
 
 from __future__ import annotations
@@ -109,6 +109,6 @@ class LegacyTasks:
 
 def _ids_of(project: Mapping[str, Any]) -> Iterator[str]:
     """The ids that a project of WHOOSH may have here: that made of its id, and that made of its name."""
-    for name in (legacy.written_id(project, *legacy.PROJECT_IDS), lenient.text(project, "name", "project_name")):
+    for name in (legacy.written_id(project, *legacy.PROJECT_IDS), lenient.get_text(project, "name", "project_name")):
         with suppress(Malformed):
-            yield lenient.project_id(name)
+            yield lenient.derive_project_id(name)

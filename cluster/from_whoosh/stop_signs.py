@@ -142,5 +142,7 @@ class StopSigns:
         cluster = leadership.machine.project(CLUSTER)
         assert cluster is not None
         key = f"{STEWARD_KEY}ROLLOUT_HALTED:{cluster.regions.epoch.get('Rollout', 0)}"
-        [answer] = await leadership.submit([leadership.proposal(cluster, "ROLLOUT_HALTED", halt._asdict(), key=key)])
+        [answer] = await leadership.submit(
+            [leadership.sign_proposal(cluster, "ROLLOUT_HALTED", halt._asdict(), key=key)]
+        )
         _log.warning("rollout halted" if isinstance(answer, Accepted) else "rollout not halted yet", **halt._asdict())

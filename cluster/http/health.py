@@ -17,7 +17,7 @@ from cluster.http.project_status import status_fields
 from cluster.http.request import NODE, READ_THROTTLE, head_of, number, project_of
 from cluster.node.node import Node
 from cluster.providers.outbox import Outbox
-from cluster.providers.provider import Counting
+from cluster.providers.provider import CountingProvider
 from cluster.raft.driver import Role
 from cluster.telemetry import logs
 from cluster.telemetry.metrics import Gauges
@@ -121,7 +121,7 @@ def readers_of(node: Node) -> dict[str, Literal["anybody", "token", "nobody"]]:
 
 def troubles_of(node: Node) -> dict[str, str | None]:
     """The current problem of each outside system, with secrets redacted."""
-    told, _ = node.secret_check.scanner.redact({provider.name: provider.trouble for provider in node.providers})
+    told, _ = node.secret_check.scanner.redact({provider.name: provider.problem for provider in node.providers})
     return dict(told)
 
 
@@ -202,9 +202,9 @@ def gauges(node: Node, *, watchers: int) -> Gauges:
         backup_age_s=node.clock.monotonic() - node.donor.backed_up_at,
         snapshot_check_running_s=node.snapshots.check_running_s,
         is_cleanup_pending=node.cleanup.progress.is_pending,
-        providers_well={provider.name: provider.trouble is None for provider in node.providers} if leads(node) else {},
+        providers_well={provider.name: provider.problem is None for provider in node.providers} if leads(node) else {},
         providers_counts={
-            provider.name: provider.counts for provider in node.providers if isinstance(provider, Counting)
+            provider.name: provider.counts for provider in node.providers if isinstance(provider, CountingProvider)
         },
     )
 

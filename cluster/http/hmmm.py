@@ -25,7 +25,7 @@ routes = web.RouteTableDef()
 async def post_message(request: web.Request) -> web.Response:
     """Handle one HMMM message."""
     document = canonical.parse(await read_body(request, limits.BODY_BYTES_MAX, responses.JSON))
-    found = hmmm_votes.read(document)
+    found = hmmm_votes.parse_message(document)
     if found is None:
         reason = f"only {hmmm_votes.VOTE} and {hmmm_votes.PROPOSAL} change anything here"
         return responses.ok({"success": True, "type": document["type"], "became": "ignored", "reason": reason})

@@ -31,7 +31,7 @@ async def get_outboxes(request: web.Request) -> web.Response:
     """Every outbox if this node leads, else null: only the leader delivers."""
     node = request.app[NODE]
     now_us = node.clock.wall_us()
-    found = {name: outbox.document(now_us) for name, outbox in of(node).items()} if leads(node) else None
+    found = {name: outbox.build_status(now_us) for name, outbox in of(node).items()} if leads(node) else None
     return responses.ok({"node": node.config.node_id, "leader": node.raft.leader, "outboxes": found})
 
 

@@ -24,7 +24,7 @@ from cluster.node.forwarder import Ballot, Group
 from cluster.node.greetings import GREET, Greeting
 from cluster.node.node import Node
 from cluster.node.peer_checks import CHECK, Check, Checked
-from cluster.providers.hmmm_votes import Polled
+from cluster.providers.hmmm_votes import TallyResult
 from cluster.raft import install
 from cluster.raft.install import Piece
 from cluster.storage.snapshot_install import Offer
@@ -53,7 +53,7 @@ async def submit(request: web.Request, peer: str, groups: list[Group]) -> list[l
     )
 
 
-async def votes(request: web.Request, peer: str, ballot: Ballot) -> Polled:
+async def votes(request: web.Request, peer: str, ballot: Ballot) -> TallyResult:
     """Add the vote that another member received, if any, and return the votes that this leader has collected."""
     node, (project, vote, left_ms) = request.app[NODE], ballot
     return await node.submitter.poll_as_leader(project, vote, node.clock.monotonic() + left_ms / 1000)

@@ -243,7 +243,7 @@ class AutomaticProposals:
             return
         epoch = project.regions.epoch.get(SERVED[type(project.regions)][shape.region], 0)
         key = f"{STEWARD_KEY}{transition}:{epoch}"
-        item = self._leadership.proposal(project, transition, inputs, key=key, behalf=behalf)
+        item = self._leadership.sign_proposal(project, transition, inputs, key=key, behalf=behalf)
         position = self._machine.position
         now_us = log_time.now_us(self._machine, self._clock.wall_us())
         place = Place(position.index + 1, position.term, max(position.stamp_us + 1, now_us))

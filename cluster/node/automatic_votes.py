@@ -19,7 +19,7 @@ from typing import Any
 import structlog
 from msgspec.structs import asdict
 
-from cluster.providers.hmmm_votes import Polled
+from cluster.providers.hmmm_votes import TallyResult
 from cluster.providers.provider import NodeSigner
 from cluster.providers.watchlist import Watchlist
 from cluster.runtime.clock import Bell
@@ -38,7 +38,7 @@ POLL_SECONDS = 2.0
 
 _log = structlog.get_logger(__name__)
 
-SendVote = Callable[[str, Vote | None, float], Awaitable[Polled]]
+SendVote = Callable[[str, Vote | None, float], Awaitable[TallyResult]]
 """`Submitter.poll`."""
 
 
@@ -82,15 +82,15 @@ class AutomaticVotes:
 
     def on_applied(self, applied: Applied) -> None:
         """Look again at the projects that changed: a council may be forming there."""
-        self._watched.wake(record.project for record, _ in applied.records)
+        self._watched.mark_active(record.project for record, _ in applied.records)
         if self._watched:
             self._bell.ring()
 
     async def run(self) -> None:
         """Vote until cancelled."""
-        self._watched.wake(self._machine.project_ids())
+        self._watched.mark_active(self._machine.project_ids())
         while True:
-            for number, project_id in enumerate(self._watched.turn(), 1):
+            for number, project_id in enumerate(self._watched.start_pass(), 1):
                 await self._look(project_id)
                 if number % PROJECTS_BETWEEN_PAUSES == 0:
                     await self._clock.sleep(0)
@@ -106,12 +106,14 @@ class AutomaticVotes:
             return
         asked = self._asked(project_id, council)
         if asked is None:
-            self._watched.rest(project_id)
+            self._watched.mark_idle(project_id)
             return
         if not self._is_due(project_id, asked):
             return
         self._said[project_id] = (asked, self._clock.monotonic())
-        polled = await self._send_vote(project_id, self._signer.vote(asked), self._clock.monotonic() + POLL_SECONDS)
+        polled = await self._send_vote(
+            project_id, self._signer.sign_vote(asked), self._clock.monotonic() + POLL_SECONDS
+        )
         if isinstance(polled, Refused):
             _log.info("vote not counted", project=project_id, election=asked.election, reasons=polled.reasons)
 

@@ -23,7 +23,7 @@ from cluster.network.outbound import Unreachable
 from cluster.network.peer_calls import PeerCall, Peers
 from cluster.proposals.ranks import Ranks, caller
 from cluster.proposals.wait_estimate import WaitEstimate
-from cluster.providers.hmmm_votes import Polled
+from cluster.providers.hmmm_votes import TallyResult
 from cluster.runtime.clock import Clock, done_by, within
 from swoosh import limits
 from swoosh.entry import Item, answer_count, pack_items, weight
@@ -58,7 +58,7 @@ Submit = PeerCall[list[Group], list[list[Answer]]]
 SUBMIT = Submit("/peer/submit", Decoder(list[Group]), Decoder(list[list[Answer]]), MESSAGE_BYTES_MAX)
 IN_TURN = replace(SUBMIT, path=f"{SUBMIT.path}?in_turn")
 """Has one proposal, whose answer may be held back (proposals/turns.py). The first release takes it as `SUBMIT`."""
-VOTES = PeerCall[Ballot, Polled]("/peer/votes", Decoder(Ballot), Decoder(Polled), limits.BODY_BYTES_MAX)
+VOTES = PeerCall[Ballot, TallyResult]("/peer/votes", Decoder(Ballot), Decoder(TallyResult), limits.BODY_BYTES_MAX)
 
 
 @dataclass(slots=True, eq=False)
@@ -179,7 +179,7 @@ class Forwarder:
             self._lanes[leader] = Lane(leader, self._peers, self._clock)
         return self._lanes[leader]
 
-    async def poll(self, leader: str, project: str, vote: Vote | None, deadline: float) -> Polled:
+    async def poll(self, leader: str, project: str, vote: Vote | None, deadline: float) -> TallyResult:
         """Ask the leader for the votes it has, and pass on `vote` if given. Without an answer, it is unknown whether
         the vote arrived.
         """

@@ -12,15 +12,15 @@ from collections.abc import Callable, Collection, Iterator
 from cluster.config import Config
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import Http, Outbound, OutboundRules, address_of
-from cluster.providers.agents import Agents
+from cluster.providers.agents import AgentInviter
 from cluster.providers.archive import Archiver
-from cluster.providers.bubble import Decisions
+from cluster.providers.bubble import DecisionRecordSource
 from cluster.providers.outbox import Outbox
 from cluster.providers.policy import PolicyInForce
 from cluster.providers.provider import Provider
 from cluster.providers.remover import Remover
-from cluster.providers.slurp import Submissions
-from cluster.providers.system import Host
+from cluster.providers.slurp import SubmissionRecordSource
+from cluster.providers.system import ProviderContext
 from cluster.providers.whoosh_settings import CLOSED
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
@@ -66,7 +66,7 @@ def providers(
     ``differences`` returns the names of the settings in which another member differs from this one.
     """
     scanner = Scanner(config.policy)
-    host = Host(
+    host = ProviderContext(
         node_id=config.node_id,
         cluster_id=config.cluster_id,
         outside=outside,
@@ -77,10 +77,10 @@ def providers(
         authorities=config.outbound.authorities,
         folder=archive,
     )
-    configured = [provider for system in config.systems for provider in system.providers(host)]
+    configured = [provider for system in config.systems for provider in system.create_providers(host)]
     yield from configured
     if config.whoosh != CLOSED:
-        yield Agents(config.whoosh, outside, entropy, scanner.redact)
+        yield AgentInviter(config.whoosh, outside, entropy, scanner.redact)
     yield PolicyInForce(scanner)
     yield _remover(store, configured, differences)
 
@@ -88,5 +88,9 @@ def providers(
 def _remover(store: Store, configured: list[Provider], differences: Callable[[], Collection[str]]) -> Remover:
     archiver = next((each for each in configured if isinstance(each, Archiver)), None)
     outboxes = [each for each in configured if isinstance(each, Outbox)]
-    lacking = [name for name in (Decisions.name, Submissions.name) if all(each.name != name for each in outboxes)]
+    lacking = [
+        name
+        for name in (DecisionRecordSource.name, SubmissionRecordSource.name)
+        if all(each.name != name for each in outboxes)
+    ]
     return Remover(store, archiver, outboxes, lambda: [name for name in lacking if name in differences()])

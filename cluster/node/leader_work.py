@@ -86,6 +86,6 @@ class LeaderWork:
             except Corrupt:
                 raise
             except Exception as error:
-                provider.trouble = f"{type(error).__name__}: {error}"[:300]
+                provider.problem = f"{type(error).__name__}: {error}"[:300]
                 _log.exception("a provider failed; it is started again", provider=provider.name)
             await self._clock.sleep(PROVIDER_PAUSE_SECONDS)

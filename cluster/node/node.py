@@ -51,7 +51,7 @@ from cluster.proposals.project_quota import ProjectQuota
 from cluster.proposals.queue import Proposals
 from cluster.proposals.secret_check import SecretCheck
 from cluster.proposals.turns import Turns
-from cluster.providers.hmmm_votes import Votes
+from cluster.providers.hmmm_votes import VoteCollector
 from cluster.providers.provider import Leadership, NodeSigner, Provider
 from cluster.raft.driver import Raft, Role
 from cluster.raft.install import Installer
@@ -122,7 +122,7 @@ class Node:
         machine = self.machine = Machine(chart, genesis_document.cluster_id(genesis), store)
         earlier = genesis_document.earlier_ids(genesis)
         self.admission = Admission(machine, insecure=self.insecure, earlier=earlier)
-        self.votes = Votes(machine)
+        self.votes = VoteCollector(machine)
         gate = self.license = LicenseGate(machine, clock, earlier)
         self.outbound_rules = integrations_setup.outbound_rules(config, clock, gate)
         self._make_providers = make_providers
@@ -358,7 +358,7 @@ class Node:
         if (trouble := key_trouble(key.principal, self.machine.registry, self.config)) is not None:
             raise Misconfigured(f"{self.config.node_id}: {trouble}")
         self._key = key
-        self.signer.sign_with(key)
+        self.signer.set_key(key)
         self._begin_work()
         _log.info("renewed signing key taken", principal=key.principal)
 
@@ -491,7 +491,7 @@ class Node:
             return  # its log may hold a seal; `apply` begins the work once it is known that it does not
         leadership = Leadership(
             *(self.raft.term, self.machine, self.clock, self._key, self.submitter.submit_as_leader),
-            take_note=self._proposals.note,
+            enqueue_note=self._proposals.note,
             scanner=self.secret_check.scanner,
         )
         self._work.begin(leadership, self.providers)

@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from cluster.config import Config
-from cluster.providers.system import System
+from cluster.providers.system import SystemSettings
 from swoosh.hashing import digest_bytes
 
 KEY_BYTES = 32
@@ -49,7 +49,7 @@ def shared_settings(config: Config) -> dict[str, Any]:
         "issues.authors": sorted(set(issues.authors)),
         **{f"issues.{forge}_secret": str(secret) for forge, secret in issues.secrets.items()},
         # Addresses and credentials of outside systems may differ. But whichever node leads must use the same systems.
-        **{name: table != type(table)() for name, table in tables.items() if isinstance(table, System)},
+        **{name: table != type(table)() for name, table in tables.items() if isinstance(table, SystemSettings)},
     }
 
 

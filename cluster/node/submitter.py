@@ -20,7 +20,7 @@ from cluster.proposals.admission import Admission
 from cluster.proposals.disk_check import Disk
 from cluster.proposals.queue import Proposals
 from cluster.proposals.turns import Turns
-from cluster.providers.hmmm_votes import Polled, Votes
+from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.raft.driver import Raft, Role
 from cluster.runtime.clock import Clock, done_by
 from swoosh.entry import Item, ProposalItem, answer_count
@@ -48,7 +48,7 @@ class Submitter:
         turns: Turns,
         forwarder: Forwarder,
         admission: Admission,
-        votes: Votes,
+        votes: VoteCollector,
         refusals: RefusalLog,
         reader: Reader,
         health: Health,
@@ -157,7 +157,7 @@ class Submitter:
 
     # --- votes --------------------------------------------------------------------------------------------------------
 
-    async def poll(self, project: str, vote: Vote | None, deadline: float) -> Polled:
+    async def poll(self, project: str, vote: Vote | None, deadline: float) -> TallyResult:
         """The votes that the leader has gathered on a project's council, including ``vote`` if it is given and
         counts."""
         leader = self._raft.leader
@@ -167,7 +167,7 @@ class Submitter:
             return not_admitted(Code.NO_LEADER, "no leader is known")
         return await self._forwarder.poll(leader, project, vote, deadline)
 
-    async def poll_as_leader(self, project: str, vote: Vote | None, deadline: float) -> Polled:
+    async def poll_as_leader(self, project: str, vote: Vote | None, deadline: float) -> TallyResult:
         """As ``poll``, on the leader. A refusal based on state is final, so it needs everything committed to be
         applied."""
         if self._raft.role is not Role.LEADER or self._health.stopping:

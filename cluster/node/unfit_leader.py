@@ -97,5 +97,5 @@ class UnfitLeader:
     def _gets_no_license(self) -> bool:
         """Whether no license is active, and this leader's own license file or connection to the authority is at
         fault."""
-        troubled = any(each.name in LICENSE_PROVIDERS and each.trouble is not None for each in self._providers())
+        troubled = any(each.name in LICENSE_PROVIDERS and each.problem is not None for each in self._providers())
         return troubled and not self._license.is_active()

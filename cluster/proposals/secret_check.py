@@ -20,7 +20,7 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 import structlog
 
-from cluster.providers.provider import Attempts, NodeSigner
+from cluster.providers.provider import NodeSigner, ProposalRetry
 from cluster.shhh import report
 from cluster.shhh.scanner import LINE_FEED, Finding, Scanner
 from swoosh import canonical, limits, principal
@@ -136,13 +136,15 @@ class SecretCheck:
     async def _hold(self, project_id: str, inputs: dict[str, Any], key: str, deadline: float) -> Unavailable | None:
         """Quarantine a project, if it exists and is not quarantined yet. Returns why that failed, or None."""
         machine, clock = self._signer.machine, self._signer.clock
-        attempts = Attempts()
+        attempts = ProposalRetry()
         while True:
             missing = await self._read("linearizable", deadline)
             project = machine.project(project_id)
             if missing is not None or project is None or project.quarantined:
                 return missing
-            item = self._signer.proposal(project, "POLICY_BREACHED", inputs, key=key, in_log_time=attempts.in_log_time)
+            item = self._signer.sign_proposal(
+                project, "POLICY_BREACHED", inputs, key=key, in_log_time=attempts.in_log_time
+            )
             [answer] = await self._submit([item], deadline)
             match answer:
                 case Accepted(index=index):
@@ -150,7 +152,7 @@ class SecretCheck:
                     return None
                 case Unavailable():
                     return answer
-                case Refused() if attempts.need_another(answer) and clock.monotonic() < deadline:
+                case Refused() if attempts.should_retry(answer) and clock.monotonic() < deadline:
                     continue
                 case _:
                     _log.warning("breach not recorded", project=project_id, answer=answer)

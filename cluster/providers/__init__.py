@@ -1,2 +1,4 @@
-"""Providers turn what they see in outside systems into signed facts. They run on the leader only and never block
-requests."""
+"""Providers observe outside systems and record what they find as signed facts.
+
+They run only on the leader, and never block a request.
+"""

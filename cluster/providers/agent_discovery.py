@@ -1,7 +1,7 @@
 """Finds agents that listen for offers and never register, at the addresses and DNS names in `whoosh.discover`.
 
-What is found is not replicated: a new leader looks the names up again. An agent enters the state only when it claims
-something, because only then is its id known.
+The results are not replicated, so a new leader looks the names up again. An agent enters the replicated state only when
+it claims something, because only then is its id known.
 
 If DNS says that a name has no records, its agents are gone. If DNS does not answer, the agents found before are kept.
 """
@@ -15,7 +15,7 @@ import structlog
 
 from cluster.network.outbound import Blocked, NoSuchName, Outbound, Unreachable
 from cluster.providers.task_pool import TaskPool
-from cluster.providers.whoosh_settings import base_of
+from cluster.providers.whoosh_settings import parse_base_url
 from cluster.runtime.clock import Clock, within
 
 REFRESH_SECONDS, TIMEOUT_SECONDS = 5.0, 15.0
@@ -24,53 +24,60 @@ _log = structlog.get_logger(__name__)
 
 
 class AgentDiscovery:
-    """The agents that one leader has found.
+    """Finds agents through DNS, and keeps their addresses while this node is the leader.
 
     Attributes:
-        endpoints: their base URLs, sorted.
-        faults: why the last lookup failed, for each entry where it did.
+        endpoints: the base URLs of the agents, sorted.
+        lookup_errors: the reason for the failure, for each configured entry whose last lookup failed.
     """
 
     def __init__(self, entries: Sequence[str], outbound: Outbound) -> None:
         self._outbound = outbound
-        self._found = {entry: [base] for entry in entries if (base := base_of(entry))}
-        self._names = [entry for entry in entries if entry not in self._found]
+        self._endpoints_by_entry = {entry: [base] for entry in entries if (base := parse_base_url(entry))}
+        self._names = [entry for entry in entries if entry not in self._endpoints_by_entry]
         self.endpoints: list[str] = []
-        self.faults: dict[str, str] = {}
-        self._publish()
+        self.lookup_errors: dict[str, str] = {}
+        self._update_endpoints()
 
     def refresh(self, pool: TaskPool, clock: Clock) -> None:
-        """Start the lookups that are due. Each runs by itself, so that a slow one delays no other."""
+        """Start the DNS lookups that are due. Each runs in its own task, so that a slow lookup delays no other."""
         pool.collect()
         for entry in self._names:
-            pool.begin(entry, partial(self._look_up, entry, clock))
+            pool.start_if_due(entry, partial(self._look_up, entry, clock))
 
     async def _look_up(self, entry: str, clock: Clock) -> float:
-        """Update the agents of one `host:port`. Returns the seconds until the next lookup."""
+        """Resolve one `host:port` entry and update its agents. Return the seconds until the next lookup."""
         try:
             addresses = await within(clock, TIMEOUT_SECONDS, self._outbound.resolve(entry))
         except NoSuchName:
-            self._found[entry] = []
-            self._failed(entry, "the name does not resolve; start the agents, or correct whoosh.discover")
+            self._endpoints_by_entry[entry] = []
+            self._record_failure(entry, "the name does not resolve; start the agents, or correct whoosh.discover")
         except Blocked as error:
-            self._failed(entry, str(error))
+            self._record_failure(entry, str(error))
         except (Unreachable, TimeoutError) as error:
             reason = str(error) or f"no answer within {TIMEOUT_SECONDS:g} s"
-            self._failed(entry, f"the name cannot be resolved ({reason}); check whoosh.discover and this node's DNS")
+            self._record_failure(
+                entry, f"the name cannot be resolved ({reason}); check whoosh.discover and this node's DNS"
+            )
         else:
-            self._found[entry] = [f"http://{address}" for address in addresses]
-            self.faults.pop(entry, None)
-        self._publish()
+            self._endpoints_by_entry[entry] = [f"http://{address}" for address in addresses]
+            self.lookup_errors.pop(entry, None)
+        self._update_endpoints()
         return REFRESH_SECONDS
 
-    def _failed(self, entry: str, reason: str) -> None:
-        if entry not in self.faults:  # log an outage once, not at every lookup
+    def _record_failure(self, entry: str, reason: str) -> None:
+        if entry not in self.lookup_errors:  # log an outage once, not at every lookup
             _log.warning("agents cannot be looked up", name=entry, reason=reason)
-        self.faults[entry] = reason
+        self.lookup_errors[entry] = reason
 
-    def _publish(self) -> None:
-        now, before = {each for found in self._found.values() for each in found}, set(self.endpoints)
-        if now != before:
-            _log.info("agents discovered", total=len(now), new=sorted(now - before), gone=sorted(before - now))
-        self.endpoints = sorted(now)
+    def _update_endpoints(self) -> None:
+        current, previous = (
+            {each for endpoints in self._endpoints_by_entry.values() for each in endpoints},
+            set(self.endpoints),
+        )
+        if current != previous:
+            _log.info(
+                "agents discovered", total=len(current), new=sorted(current - previous), gone=sorted(previous - current)
+            )
+        self.endpoints = sorted(current)
         self._outbound.allow_agents(self.endpoints)

@@ -1,16 +1,17 @@
-"""Asks agents that serve HTTP as WHOOSH's do to fill a council that the cluster forms, and checks that they are there.
+"""Invites agents that speak WHOOSH's HTTP protocol to fill the open roles of a council, and checks their health.
 
-Committed state alone decides what is asked. Needed are a project whose council is being formed and that is not held up,
-an open role, and an agent that has registered or was discovered (agent_discovery.py). Each such agent is sent the
-opportunity, and again after every ``rebroadcast_seconds``, until no role is open or the time to form the council is
-over. A new agent or a new election is asked about at once. An agent that does not answer waits for its next turn.
-Agents respond by claiming a role, over HTTP, at any node; their direct answers are not read.
+Only committed state decides who is invited. The project must be forming a council and must not be blocked, a role must
+be open, and the agent must have registered or been discovered (agent_discovery.py). Each such agent is sent an offer,
+which WHOOSH calls an opportunity. The offer is repeated every ``rebroadcast_seconds``, until no role is open or the
+deadline for forming the council has passed. A new agent or a new election causes an offer at once. An agent that does
+not respond waits for the next repetition. Agents accept by claiming a role over HTTP, at any node; the body of their
+response to the offer is not used.
 
 Agents that register report their own addresses. So an address is parsed and rebuilt before it is used, and
 `OutboundRules` permit only those that match the operator's patterns or were discovered.
 
-When a fact is close to its end, it is renewed if the agent's own ``/health`` answers; otherwise it expires. This module
-must never keep anything that the next leader would miss: a new leader asks all agents again.
+When the fact that records an agent is about to expire, it is renewed if the agent's ``/health`` responds. This module
+must never keep anything that the next leader would miss: a new leader invites all agents again.
 """
 
 from __future__ import annotations
@@ -28,11 +29,11 @@ import structlog
 from cluster.network.outbound import Blocked, Busy, Call, Outbound, Unreachable
 from cluster.network.received_text import clean
 from cluster.providers.agent_discovery import AgentDiscovery
-from cluster.providers.provider import Leadership, is_aging
-from cluster.providers.role_profiles import Profile, profile_in
+from cluster.providers.provider import Leadership, is_due_for_renewal
+from cluster.providers.role_profiles import RoleProfile, resolve_profile
 from cluster.providers.task_pool import TaskPool
 from cluster.providers.watchlist import Watchlist
-from cluster.providers.whoosh_settings import PREFIX, Whoosh, base_of, council_address, project_name
+from cluster.providers.whoosh_settings import PREFIX, WhooshSettings, council_address, parse_base_url, project_name
 from cluster.runtime.exits import Redact
 from cluster.runtime.randomness import Entropy
 from swoosh import limits, quorum
@@ -45,16 +46,16 @@ from swoosh.reducer import closing_phase
 from swoosh.regions.council import poll, roles_of
 from swoosh.state import Project, ProjectRegions
 
-LOOK_SECONDS = 0.25
+POLL_SECONDS = 0.25
 PROJECTS_BETWEEN_PAUSES = 16
 TIMEOUT_SECONDS = 5.0
-OFFERS_PER_LOOK, RENEWALS_PER_LOOK = 32, 16
-"""How many requests begin at each look. With the timeout, this also bounds how many are open. A shared limit on open
-requests would let agents that hang use it up."""
+OFFERS_PER_POLL, RENEWALS_PER_POLL = 32, 16
+"""At most this many requests start in each poll. With the timeout, this also bounds the number of open requests. A
+shared limit on open requests would let agents that hang use it up."""
 OPEN_PER_AGENT = 16
-HEALTH_LOOKS = 20
-"""The number of health checks in the life of a fact. Only those in its last third are made, so one answer may get
-lost."""
+HEALTH_CHECKS_PER_LIFETIME = 20
+"""The lifetime of a fact divided by this is the interval between health checks. Checks are only made in the last third
+of the lifetime, which leaves enough of them for a response to get lost."""
 CLAIMED = "COUNCIL_ROLE_CLAIMED"
 OPPORTUNITY, HEALTH = "/api/v1/opportunities/council", "/health"
 
@@ -62,14 +63,14 @@ _JSON = {"Content-Type": "application/json", "Accept": "application/json"}
 _log = structlog.get_logger(__name__)
 
 
-class Job(NamedTuple):
+class AgentRequest(NamedTuple):
     """A request to an agent. ``run`` sends it, and returns the seconds until it is due again."""
 
     agent: str
     run: Callable[[], Awaitable[float]]
 
 
-class Opening(NamedTuple):
+class FormingCouncil(NamedTuple):
     """A council that is being formed, and its open roles."""
 
     project: Project
@@ -81,208 +82,228 @@ class Opening(NamedTuple):
         """The number of this election in the project."""
         return self.regions.council.election
 
-    def is_over(self, now_ms: int) -> bool:
-        """Whether the time to ask agents is over."""
+    def is_past_deadline(self, now_ms: int) -> bool:
+        """Return whether the deadline for forming the council has passed."""
         formation = self.regions.council.formation
         return formation is not None and 0 < formation.until_ms <= now_ms
 
 
-class Agents:
-    """All agents, for all projects."""
+class AgentInviter:
+    """The provider that invites agents to the councils of all projects, and renews the facts of healthy agents."""
 
     name = "agents"
 
-    def __init__(self, whoosh: Whoosh, outside: Outbound, entropy: Entropy, redact: Redact) -> None:
-        """``redact`` is applied to the texts in what is sent."""
+    def __init__(self, whoosh: WhooshSettings, outside: Outbound, entropy: Entropy, redact: Redact) -> None:
+        """Create the provider. ``redact`` removes secrets from the offers that it sends."""
         self._whoosh, self._outside, self._entropy, self._redact = whoosh, outside, entropy, redact
-        self._begin()
-        self.trouble: str | None = None
+        self._reset()
+        self.problem: str | None = None
         self.counts: Counter[str] = Counter()
 
-    def _begin(self) -> None:
-        """Start with no memory: a new leader knows only what is committed."""
+    def _reset(self) -> None:
+        """Forget everything from an earlier term, because a new leader may rely only on committed state."""
         self._watched = Watchlist()
-        self._board: MerkleMap[Known] = MerkleMap()
-        self._agents: dict[str, Known] = {}
-        self._faults: dict[str, str] = {}
-        """Why each agent could not be reached the last time."""
-        self._over: dict[str, int] = {}
-        """For each project, the election that still had open roles when its time was over."""
+        self._previous_facts: MerkleMap[Known] = MerkleMap()
+        self._agent_facts: dict[str, Known] = {}
+        self._errors: dict[str, str] = {}
+        """The error of the last request, for each agent that could not be reached."""
+        self._expired_elections: dict[str, int] = {}
+        """For each project, the election that still had open roles at its deadline."""
 
     async def run(self, leadership: Leadership) -> None:
-        """Ask agents and renew their facts, until cancelled."""
-        pool, lookups = (TaskPool(leadership.clock, self._entropy, at_once=math.inf) for _ in range(2))
+        """Send offers to agents and renew their facts, until cancelled."""
+        pool, lookups = (TaskPool(leadership.clock, self._entropy, concurrency=math.inf) for _ in range(2))
         discovery = AgentDiscovery(self._whoosh.discover, self._outside)
-        self._begin()
-        self._watched.wake(leadership.machine.project_ids())
+        self._reset()
+        self._watched.mark_active(leadership.machine.project_ids())
         leadership.on_applied.append(self._on_applied)
         try:
             while True:
                 pool.collect()
                 if leadership.caught_up:  # before that, a finished council may look as if it were being formed
                     discovery.refresh(lookups, leadership.clock)
-                    await self._look(leadership, pool, discovery.endpoints)
-                self.trouble = "; ".join(filter(None, map(_summary, (discovery.faults, self._faults)))) or None
-                await leadership.clock.sleep(LOOK_SECONDS)
+                    await self._start_due_requests(leadership, pool, discovery.endpoints)
+                self.problem = (
+                    "; ".join(filter(None, map(_summarize_errors, (discovery.lookup_errors, self._errors)))) or None
+                )
+                await leadership.clock.sleep(POLL_SECONDS)
         finally:
             leadership.on_applied.remove(self._on_applied)
             pool.cancel()
             lookups.cancel()
 
     def _on_applied(self, applied: Applied) -> None:
-        """Look again at the projects that changed: a council may be forming there."""
-        self._watched.wake(record.project for record, _ in applied.records)
+        """Watch the projects that a log entry has changed, because they may have started to form a council."""
+        self._watched.mark_active(record.project for record, _ in applied.records)
 
-    # --- due tasks ----------------------------------------------------------------------------------------------------
+    # --- scheduling requests ------------------------------------------------------------------------------------------
 
-    async def _look(self, leadership: Leadership, pool: TaskPool, discovered: list[str]) -> None:
-        present = self._present(leadership)
-        renewals, offers = dict(self._renewals(leadership, present)), dict[str, Job]()
+    async def _start_due_requests(self, leadership: Leadership, pool: TaskPool, discovered: list[str]) -> None:
+        live_agents = self._list_live_agents(leadership)
+        renewals, offers = dict(self._plan_renewals(leadership, live_agents)), dict[str, AgentRequest]()
         endpoints: dict[str, str] = {}
-        for number, project_id in enumerate(self._watched.turn(), 1):
-            opening = self._asking(leadership, project_id)
-            if opening is not None:
-                endpoints = endpoints or _endpoints(present, discovered)
-                offers.update(self._offers(opening, endpoints))
+        for number, project_id in enumerate(self._watched.start_pass(), 1):
+            forming = self._find_council_to_fill(leadership, project_id)
+            if forming is not None:
+                endpoints = endpoints or _merge_endpoints(live_agents, discovered)
+                offers.update(self._plan_offers(forming, endpoints))
             if number % PROJECTS_BETWEEN_PAUSES == 0:
                 await leadership.clock.sleep(0)  # let callers go first
-        # A fault counts only while a later request can clear it.
-        called = {known.subject for known in present} | endpoints.keys()
-        self._faults = {agent: fault for agent, fault in self._faults.items() if agent in called}
+        # Keep an error only as long as a later request to that agent can clear it.
+        contacted = {fact.subject for fact in live_agents} | endpoints.keys()
+        self._errors = {agent: error for agent, error in self._errors.items() if agent in contacted}
         pool.retain(renewals.keys() | offers.keys())
-        _start(pool, renewals, RENEWALS_PER_LOOK)
-        _start(pool, offers, OFFERS_PER_LOOK)
+        _start_requests(pool, renewals, RENEWALS_PER_POLL)
+        _start_requests(pool, offers, OFFERS_PER_POLL)
 
-    def _present(self, leadership: Leadership) -> list[Known]:
-        """The facts of registered agents that have reported an address, by principal."""
-        board, registry = leadership.registry.facts.entries, leadership.registry
-        for key, known in board.changes_since(self._board):
-            if known is None:
-                self._agents.pop(key, None)
-            elif known.kind == "agent":
-                self._agents[key] = known
-        self._board = board
+    def _list_live_agents(self, leadership: Leadership) -> list[Known]:
+        """Return the unexpired facts of registered agents that have reported an address, sorted by principal."""
+        facts, registry = leadership.registry.facts.entries, leadership.registry
+        for key, fact in facts.changes_since(self._previous_facts):
+            if fact is None:
+                self._agent_facts.pop(key, None)
+            elif fact.kind == "agent":
+                self._agent_facts[key] = fact
+        self._previous_facts = facts
         identities, now_ms = registry.cluster.identities.entries, leadership.now_ms
-        found = []
-        for known in self._agents.values():
-            identity = identities.get(known.subject)
-            is_live = now_ms < known.expires_at and registry.fact("agent", known.subject) is not None
-            if is_live and known.body.get("endpoint") and (identity is None or not identity.revoked):
-                found.append(known)
-        return sorted(found, key=lambda known: known.subject)
+        live = []
+        for fact in self._agent_facts.values():
+            identity = identities.get(fact.subject)
+            is_live = now_ms < fact.expires_at and registry.fact("agent", fact.subject) is not None
+            if is_live and fact.body.get("endpoint") and (identity is None or not identity.revoked):
+                live.append(fact)
+        return sorted(live, key=lambda fact: fact.subject)
 
-    def _renewals(self, leadership: Leadership, present: list[Known]) -> Iterator[tuple[str, Job]]:
-        """The facts that are close to their end. Agents with a key of their own renew their facts themselves."""
-        for known in present:
-            if known.subject.startswith(PREFIX) and is_aging(known, leadership.now_ms):
-                yield f"health of {known.subject}", Job(known.subject, partial(self._renew, leadership, known.subject))
+    def _plan_renewals(self, leadership: Leadership, live_agents: list[Known]) -> Iterator[tuple[str, AgentRequest]]:
+        """Yield a named health check for each agent whose fact expires soon.
 
-    def _asking(self, leadership: Leadership, project_id: str) -> Opening | None:
-        """The roles that agents are asked to fill, or None.
-
-        A project without a council being formed is not checked again until it changes.
+        Agents that have a key of their own are left out, because they renew their facts themselves.
         """
-        opening = opening_of(leadership, project_id)
-        if opening is None:
+        for fact in live_agents:
+            if fact.subject.startswith(PREFIX) and is_due_for_renewal(fact, leadership.now_ms):
+                yield (
+                    f"health of {fact.subject}",
+                    AgentRequest(fact.subject, partial(self._renew_if_healthy, leadership, fact.subject)),
+                )
+
+    def _find_council_to_fill(self, leadership: Leadership, project_id: str) -> FormingCouncil | None:
+        """Return the project's council if agents should be invited to it now, and otherwise None.
+
+        A project that is not forming a council is not checked again until it changes.
+        """
+        forming = find_forming_council(leadership, project_id)
+        if forming is None:
             self._watched.drop(project_id)
-            self._over.pop(project_id, None)
-        elif opening.roles and opening.is_over(leadership.now_ms):
-            self._note_over(opening)
-            self._watched.rest(project_id)
-        elif opening.roles:
-            return opening
+            self._expired_elections.pop(project_id, None)
+        elif forming.roles and forming.is_past_deadline(leadership.now_ms):
+            self._log_missed_deadline(forming)
+            self._watched.mark_idle(project_id)
+        elif forming.roles:
+            return forming
         return None
 
-    def _note_over(self, opening: Opening) -> None:
-        project_id, election = opening.project.id, opening.election
-        if self._over.get(project_id) != election:
-            self._over[project_id] = election
-            told = {"project": project_id, "election": election, "open_roles": opening.roles}
-            _log.warning("the time to form a council is over, and nobody is asked any more", **told)
+    def _log_missed_deadline(self, forming: FormingCouncil) -> None:
+        project_id, election = forming.project.id, forming.election
+        if self._expired_elections.get(project_id) != election:
+            self._expired_elections[project_id] = election
+            fields = {"project": project_id, "election": election, "open_roles": forming.roles}
+            _log.warning("the time to form a council is over, and nobody is asked any more", **fields)
 
-    def _offers(self, opening: Opening, endpoints: Mapping[str, str]) -> Iterator[tuple[str, Job]]:
-        """One offer for each agent. Its name contains everything that would make it a new offer."""
+    def _plan_offers(self, forming: FormingCouncil, endpoints: Mapping[str, str]) -> Iterator[tuple[str, AgentRequest]]:
+        """Yield a named request for each agent that offers it the council's open roles.
+
+        The name contains the project, election, agent and endpoint, so a change of any of them causes a new offer at
+        once.
+        """
         for agent, endpoint in endpoints.items():
-            name = f"{opening.project.id} {opening.election} {agent} {endpoint}"
-            yield name, Job(agent, partial(self._ask, opening, agent, endpoint))
+            name = f"{forming.project.id} {forming.election} {agent} {endpoint}"
+            yield name, AgentRequest(agent, partial(self._send_offer, forming, agent, endpoint))
 
-    # --- tasks --------------------------------------------------------------------------------------------------------
+    # --- sending requests ---------------------------------------------------------------------------------------------
 
-    async def _ask(self, opening: Opening, agent: str, endpoint: str) -> float:
-        """Send an agent the opportunity. Returns the seconds until it is asked again."""
-        told, _ = self._redact(opportunity(opening, self._whoosh.profiles))
-        await self._reach(agent, "POST", endpoint, OPPORTUNITY, msgspec.json.encode(told), opening.project.id)
+    async def _send_offer(self, forming: FormingCouncil, agent: str, endpoint: str) -> float:
+        """Send an agent the offer to join a council. Return the seconds until the offer is repeated."""
+        offer, _ = self._redact(build_opportunity(forming, self._whoosh.profiles))
+        await self._send_request(agent, "POST", endpoint, OPPORTUNITY, msgspec.json.encode(offer), forming.project.id)
         return self._whoosh.rebroadcast_seconds
 
-    async def _renew(self, leadership: Leadership, agent: str) -> float:
-        """Check whether an agent answers, and renew its fact if so. Returns the seconds until the next check."""
-        known = leadership.registry.fact("agent", agent)
-        if known is not None and await self._reach(agent, "GET", known.body["endpoint"], HEALTH):
-            said = leadership.registry.fact("agent", agent) or known  # there may be a newer one
-            answer = await leadership.observe("agent", agent, said.body, lives_ms=self._whoosh.agent_seconds * 1000)
+    async def _renew_if_healthy(self, leadership: Leadership, agent: str) -> float:
+        """Check an agent's health, and renew its fact if it responds. Return the seconds until the next check."""
+        fact = leadership.registry.fact("agent", agent)
+        if fact is not None and await self._send_request(agent, "GET", fact.body["endpoint"], HEALTH):
+            # A newer fact may have arrived during the request.
+            latest = leadership.registry.fact("agent", agent) or fact
+            answer = await leadership.observe("agent", agent, latest.body, lives_ms=self._whoosh.agent_seconds * 1000)
             if isinstance(answer, FactAccepted):
                 self.counts["renewed"] += 1
-        return max(1.0, self._whoosh.agent_seconds / HEALTH_LOOKS)
+        return max(1.0, self._whoosh.agent_seconds / HEALTH_CHECKS_PER_LIFETIME)
 
-    async def _reach(
+    async def _send_request(
         self, agent: str, method: str, endpoint: str, path: str, body: bytes | None = None, project: str | None = None
     ) -> bool:
-        """Send a request to an agent. Returns whether it accepted."""
-        base = base_of(endpoint)
+        """Send an HTTP request to an agent. Return whether the agent responded with success or said that it is busy."""
+        base = parse_base_url(endpoint)
         if base is None:
-            return self._missed(agent, "blocked", f"its endpoint {endpoint[:120]!r} is not http(s)://host:port")
+            return self._record_failure(agent, "blocked", f"its endpoint {endpoint[:120]!r} is not http(s)://host:port")
         call = Call(self.name, method, base + path, body, _JSON, project, TIMEOUT_SECONDS)
         try:
             reply = await self._outside.request(call)
         except Busy:  # it answered, so it is running
             return True
         except Blocked as error:
-            return self._missed(agent, "blocked", str(error))
+            return self._record_failure(agent, "blocked", str(error))
         except Unreachable as error:
-            return self._missed(agent, "failed", str(error))
+            return self._record_failure(agent, "failed", str(error))
         if not 200 <= reply.status < 300:
-            said = " ".join(clean(reply.body[:120].decode("utf-8", "replace")).split())
-            return self._missed(agent, "failed", f"{base}{path} answers {reply.status} {said}".strip())
+            excerpt = " ".join(clean(reply.body[:120].decode("utf-8", "replace")).split())
+            return self._record_failure(agent, "failed", f"{base}{path} answers {reply.status} {excerpt}".strip())
         self.counts["answered"] += 1
-        if self._faults.pop(agent, None) is not None:
+        if self._errors.pop(agent, None) is not None:
             _log.info("agent answers again", agent=agent)
         return True
 
-    def _missed(self, agent: str, kind: str, reason: str) -> bool:
+    def _record_failure(self, agent: str, kind: str, reason: str) -> bool:
         self.counts[kind] += 1
         reason = reason.removeprefix(f"{self.name}: ")  # `/health` names the provider already
-        if agent not in self._faults:  # log an outage once, not at every turn
+        if agent not in self._errors:  # log an outage once, not at every request
             _log.warning("agent is not reached", agent=agent, reason=reason)
-        self._faults[agent] = reason
+        self._errors[agent] = reason
         return False
 
 
-def _endpoints(registered: list[Known], discovered: list[str]) -> dict[str, str]:
-    """The endpoint of each agent, by its principal. One that was only discovered goes by its endpoint."""
-    endpoints = {known.subject: known.body["endpoint"] for known in registered}
-    taken = set(map(base_of, endpoints.values())) if discovered else ()
-    return endpoints | {endpoint: endpoint for endpoint in discovered if endpoint not in taken}
+def _merge_endpoints(registered: list[Known], discovered: list[str]) -> dict[str, str]:
+    """Return the endpoints of registered and discovered agents, keyed by principal.
+
+    An agent that was only discovered has no principal yet, so its endpoint is also its key.
+    """
+    endpoints = {fact.subject: fact.body["endpoint"] for fact in registered}
+    registered_urls = set(map(parse_base_url, endpoints.values())) if discovered else ()
+    return endpoints | {endpoint: endpoint for endpoint in discovered if endpoint not in registered_urls}
 
 
-def _start(pool: TaskPool, jobs: Mapping[str, Job], most: int) -> None:
-    """Start up to ``most`` of the jobs that are due, except for agents that have too many open requests."""
-    open_to = Counter(jobs[name].agent for name in pool.running if name in jobs)
-    for name in islice((name for name in pool.due(jobs) if open_to[jobs[name].agent] < OPEN_PER_AGENT), most):
-        open_to[jobs[name].agent] += 1
-        pool.begin(name, jobs[name].run)
+def _start_requests(pool: TaskPool, requests: Mapping[str, AgentRequest], limit: int) -> None:
+    """Start up to ``limit`` of the requests that are due. Skip agents that have too many open requests."""
+    open_counts = Counter(requests[name].agent for name in pool.running if name in requests)
+    for name in islice(
+        (name for name in pool.select_due(requests) if open_counts[requests[name].agent] < OPEN_PER_AGENT), limit
+    ):
+        open_counts[requests[name].agent] += 1
+        pool.start_if_due(name, requests[name].run)
 
 
-def _summary(faults: Mapping[str, str]) -> str:
-    """One line for `/health`: the first fault by name, and the number of others."""
-    if not faults:
+def _summarize_errors(errors: Mapping[str, str]) -> str:
+    """Return one line for `/health`, with the error of the first agent by name and the number of other errors."""
+    if not errors:
         return ""
-    first, more = min(faults), len(faults) - 1
-    return f"{first}: {faults[first]}" + (f"; and {more} more cannot be reached" if more else "")
+    first, more = min(errors), len(errors) - 1
+    return f"{first}: {errors[first]}" + (f"; and {more} more cannot be reached" if more else "")
 
 
-def opening_of(leadership: Leadership, project_id: str) -> Opening | None:
-    """The council that the cluster is forming for a project. None if there is none, or if roles cannot be claimed
-    now."""
+def find_forming_council(leadership: Leadership, project_id: str) -> FormingCouncil | None:
+    """Return the council that the cluster is forming for a project.
+
+    Return None if there is no such council, or if its roles cannot be claimed now.
+    """
     project = leadership.machine.project(project_id)
     regions = None if project is None else project.regions
     if project is None or not isinstance(regions, ProjectRegions):
@@ -290,34 +311,34 @@ def opening_of(leadership: Leadership, project_id: str) -> Opening | None:
     council, gates = regions.council, leadership.machine.chart.project.transitions[CLAIMED].gates
     if council.phase != "ELECT" or council.formation is None:
         return None
-    found = poll(project_id, council, quorum.APPROVE, leadership.registry.cluster.identities.entries.get)
-    if isinstance(found, Refused) or any(closing_phase(gate.closed_while, project) for gate in gates):
+    approval_poll = poll(project_id, council, quorum.APPROVE, leadership.registry.cluster.identities.entries.get)
+    if isinstance(approval_poll, Refused) or any(closing_phase(gate.closed_while, project) for gate in gates):
         return None
-    held = {member.role for member in found.members}
-    return Opening(project, regions, tuple(role for role in roles_of(council) if role not in held))
+    filled_roles = {member.role for member in approval_poll.members}
+    return FormingCouncil(project, regions, tuple(role for role in roles_of(council) if role not in filled_roles))
 
 
-def opportunity(opening: Opening, profiles: Mapping[str, Profile]) -> dict[str, Any]:
-    """The message to agents about a council that is being formed, in WHOOSH's format.
+def build_opportunity(forming: FormingCouncil, profiles: Mapping[str, RoleProfile]) -> dict[str, Any]:
+    """Build the message that invites agents to a council, in WHOOSH's format.
 
     ``core_roles`` lists all roles that must be filled, ``metadata.open_roles`` those that are still open. If the
     formation has no end, the deadline is the latest possible time.
     """
-    meta, council = opening.regions.meta, opening.regions.council
+    meta, council = forming.regions.meta, forming.regions.council
     assert council.formation is not None, "only such councils are formed"
 
-    def offered(names: tuple[str, ...], *, required: bool) -> list[dict[str, Any]]:
-        return [profile_in(opening.regions, name, profiles).offered(required=required) for name in names]
+    def describe_roles(names: tuple[str, ...], *, required: bool) -> list[dict[str, Any]]:
+        return [resolve_profile(forming.regions, name, profiles).to_offer_fields(required=required) for name in names]
 
     return {
-        "council_id": opening.project.id,
-        "project_name": project_name(opening.project.id, opening.regions),
+        "council_id": forming.project.id,
+        "project_name": project_name(forming.project.id, forming.regions),
         "repository": meta.repository,
         "project_brief": meta.brief,
-        "core_roles": offered(council.planned_roles, required=True),
-        "optional_roles": offered(council.formation.optional_roles, required=False),
-        "ucxl_address": council_address(opening.project.id),
+        "core_roles": describe_roles(council.planned_roles, required=True),
+        "optional_roles": describe_roles(council.formation.optional_roles, required=False),
+        "ucxl_address": council_address(forming.project.id),
         "formation_deadline": time_text(council.formation.until_ms or limits.HLC_MS_MAX),
         "created_at": time_text(HLC.parse(meta.created_hlc).ms),
-        "metadata": {"election": council.election, "open_roles": list(opening.roles)},
+        "metadata": {"election": council.election, "open_roles": list(forming.roles)},
     }

@@ -1,4 +1,4 @@
-"""The archive as an outside system: its table in `swoosh.toml`, and the leader's writes to its folder."""
+"""The `[archive]` table of `swoosh.toml`, and the provider with which the leader writes to the archive's folder."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 import structlog
 
 from cluster.providers.provider import Leadership
-from cluster.providers.system import Host, System
+from cluster.providers.system import ProviderContext, SystemSettings
 from cluster.runtime.clock import Clock
 from cluster.runtime.section import NamedFile
 from cluster.storage.archive import File, Folder
@@ -20,55 +20,61 @@ _log = structlog.get_logger(__name__)
 
 
 class Archiver:
-    """Writes to the archive. It is a provider, so that a missing folder is reported long before a period ends."""
+    """Writes files to the archive.
+
+    It runs as a provider, so that a missing folder is reported long before a retention period ends.
+    """
 
     name = "archive"
 
-    def __init__(self, where: str, folder: Folder, cluster_id: str) -> None:
-        self._where, self._folder, self._cluster_id = where, folder, cluster_id
-        self.trouble: str | None = None
+    def __init__(self, path: str, folder: Folder, cluster_id: str) -> None:
+        self._path, self._folder, self._cluster_id = path, folder, cluster_id
+        self.problem: str | None = None
         self._has_failed_to_write = False
 
     async def run(self, leadership: Leadership) -> None:
-        """Look regularly whether the folder is there. That does not show that a full disk has room again."""
+        """Check regularly that the archive's folder exists, until cancelled.
+
+        After a failed write the checks pause, because they cannot show that a full disk has room again.
+        """
         self._has_failed_to_write = False
         while True:
             if not self._has_failed_to_write:
-                await self._succeeds(self._folder.prepare(self._cluster_id), leadership.clock)
+                await self._try_operation(self._folder.prepare(self._cluster_id), leadership.clock)
             await leadership.clock.sleep(PROBE_SECONDS)
 
     async def write(self, file: File, clock: Clock) -> bool:
-        """Write a file. Returns whether it is on disk; if not, ``trouble`` says why."""
-        is_written = await self._succeeds(self._folder.write(self._cluster_id, file), clock)
+        """Write a file to the archive. Return whether it is on disk; if not, ``problem`` says why."""
+        is_written = await self._try_operation(self._folder.write(self._cluster_id, file), clock)
         self._has_failed_to_write = not is_written
         return is_written
 
-    async def _succeeds(self, work: Awaitable[None], clock: Clock) -> bool:
-        hanging = clock.call_later(HANGING_SECONDS, lambda: self._report(f"{self._where} does not answer"))
+    async def _try_operation(self, operation: Awaitable[None], clock: Clock) -> bool:
+        hanging = clock.call_later(HANGING_SECONDS, lambda: self._set_problem(f"{self._path} does not answer"))
         try:
-            await work
+            await operation
         except FileNotFoundError:
-            self._report(f"there is no folder {self._where}; mount its disk, or create it")
+            self._set_problem(f"there is no folder {self._path}; mount its disk, or create it")
         except OSError as error:
-            self._report(f"{self._where} cannot be written: {error.strerror or error}")
+            self._set_problem(f"{self._path} cannot be written: {error.strerror or error}")
         else:
-            self._report(None)
+            self._set_problem(None)
         finally:
             hanging.cancel()
-        return self.trouble is None
+        return self.problem is None
 
-    def _report(self, trouble: str | None) -> None:
-        if trouble != self.trouble:
-            _log.warning("archive", folder=self._where, trouble=trouble)
-        self.trouble = trouble
+    def _set_problem(self, problem: str | None) -> None:
+        if problem != self.problem:
+            _log.warning("archive", folder=self._path, trouble=problem)
+        self.problem = problem
 
 
-class Archive(System, frozen=True):
+class ArchiveSettings(SystemSettings, frozen=True):
     """Where records and tasks are archived before retention removes them. Whichever node leads writes there."""
 
     path: NamedFile = ""
     """An existing folder that all nodes share, on another disk than their stores, such as a network file system."""
 
-    def providers(self, host: Host) -> Iterator[Archiver]:
+    def create_providers(self, host: ProviderContext) -> Iterator[Archiver]:
         if self.path:
             yield Archiver(self.path, host.folder(Path(self.path), host.node_id), host.cluster_id)

@@ -3,12 +3,12 @@
 Frames may arrive late, twice, out of order, in bursts, from another cluster, or not at all. One rule decides which are
 recorded. It compares only with what is already recorded, so a new leader decides as the old one did:
 
-    A frame counts if its phase is not over and it is later (beat, then phase) than the recorded one.
-    An earlier frame counts once the recorded one has expired: then Pulse has started to count again.
+    A frame is recorded if its phase has not ended and it is later (by beat, then phase) than the recorded one.
+    An earlier frame is recorded once the recorded one has expired, because Pulse, the sender, has then restarted.
 
-A frame expires after the number of beats that makes a window unknown, at the frame's own tempo. While an entry is in
-flight, only the newest frame is kept, so there is at most one fact per frame and never a queue. Reports follow the same
-rule by their last beat, and expire like frames.
+A frame expires after `beat_stale_after_beats` beats, at the frame's own tempo. While a log entry is in flight, only the
+newest frame is kept, so there is at most one fact per frame and never a queue. Bar reports follow the same rule,
+compared by their last beat, and expire like frames.
 
 Nothing is sent without a valid license. An open connection answers pings, so it is closed shortly before the license's
 grace period ends, and opened again when the license allows it.
@@ -31,10 +31,18 @@ import structlog
 
 from cluster.network.outbound import Blocked, Outside, Unreachable, address_of
 from cluster.providers import beats
-from cluster.providers.beats import AGENT_NAME, CLUSTER_NAME, PHASES, BarReport, BeatFrame, Legacy, StatusClaim
-from cluster.providers.broker import Access, Broker, BrokerConnection
+from cluster.providers.beats import (
+    AGENT_NAME,
+    CLUSTER_NAME,
+    PHASES,
+    BarReport,
+    BeatFrame,
+    LegacyBeatMessage,
+    StatusClaim,
+)
+from cluster.providers.broker import Broker, BrokerAccess, BrokerConnection
 from cluster.providers.provider import Leadership, Provider
-from cluster.providers.system import Host, System
+from cluster.providers.system import ProviderContext, SystemSettings
 from cluster.runtime.clock import done_by
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import NamedFile, SealedFile
@@ -46,26 +54,27 @@ from swoosh.regions.license import lapsed
 from swoosh.state import Project, ProjectRegions
 from swoosh.windows import BEAT_SUBJECT
 
-LOOK_SECONDS = 0.1
+POLL_SECONDS = 0.1
 """How often the license gate and the connection are checked."""
-CLEAR_SECONDS = 0.5
+CLOSE_AHEAD_SECONDS = 0.5
 """An open connection is closed this long before the license's grace period ends."""
 CONNECTING_SECONDS = 15.0
 """No connection is started if the grace period ends sooner than this: connecting may take as long."""
-PAUSE_SECONDS = 2.0
+RECONNECT_SECONDS = 2.0
 PACE_SECONDS = 0.02
-"""The shortest possible phase, a third of a beat at 1,000 BPM. Faster senders cannot fill the log."""
+"""The pause between two recorded frames, so that a fast sender cannot fill the log. It equals the shortest possible
+phase, which is a third of a beat at 1,000 BPM."""
 FIRST_TEMPO_MBPM = 1_000
 """The tempo while no frame is recorded: Pulse's default, 1 BPM."""
 MS_PER_BEAT_AT_1_MBPM = 60_000 * 1_000
 PROJECTS_BETWEEN_PAUSES = 64
 DROPPED = ("late", "repeated", "backward", "foreign", "legacy", "malformed", "refused")
-_WORD_OF_PHASE = {"PLAN": "planning", "WORK": "executing", "REVIEW": "reviewing", "REVERB": "completed"}
-WORDS = (*_WORD_OF_PHASE.values(), "blocked")
+_ACTIVITY_OF_PHASE = {"PLAN": "planning", "WORK": "executing", "REVIEW": "reviewing", "REVERB": "completed"}
+ACTIVITIES = (*_ACTIVITY_OF_PHASE.values(), "blocked")
 _log = structlog.get_logger(__name__)
 
 
-class Settings(System, frozen=True):
+class BackbeatSettings(SystemSettings, frozen=True):
     """BACKBEAT, CHORUS's shared clock: the NATS servers that carry its beats, and the subjects and headers to use."""
 
     url: str = ""
@@ -101,7 +110,7 @@ class Settings(System, frozen=True):
 
     def faults(self) -> Iterator[str]:
         if not self.url:
-            if self != Settings():
+            if self != BackbeatSettings():
                 yield "backbeat: url is missing; set it, or remove the section"
             return
         for url in self.urls:
@@ -114,16 +123,16 @@ class Settings(System, frozen=True):
         if self.agent and not re.fullmatch(AGENT_NAME, self.agent):
             yield f"backbeat.agent: expected 1 to 128 letters, digits, _ : or -, got {self.agent[:80]!r}"
 
-    def subject(self, template: str) -> str:
-        """A subject with the names in it."""
+    def expand_subject(self, template: str) -> str:
+        """Return the NATS subject that results from filling `{cluster}` and `{agent}` into the template."""
         return template.replace("{cluster}", self.cluster).replace("{agent}", self.agent)
 
-    def providers(self, host: Host) -> Iterator[Provider]:
+    def create_providers(self, host: ProviderContext) -> Iterator[Provider]:
         if not self.url:
             return
         from cluster.providers.nats import Nats
 
-        access = Access(
+        access = BrokerAccess(
             login=self.credentials,
             authorities=self.authorities or host.authorities,
             certificate=self.certificate,
@@ -143,13 +152,13 @@ def _is_nats_url(url: str) -> bool:
 
 
 class Backbeat:
-    """The provider."""
+    """The provider that records BACKBEAT's beats and bar reports as facts, and publishes the cluster's status."""
 
     name = "backbeat"
 
-    def __init__(self, settings: Settings, broker: Broker, outside: Outside, entropy: Entropy) -> None:
+    def __init__(self, settings: BackbeatSettings, broker: Broker, outside: Outside, entropy: Entropy) -> None:
         self._settings, self._broker, self._outside, self._entropy = settings, broker, outside, entropy
-        self.trouble: str | None = None
+        self.problem: str | None = None
         self.counts: Counter[str] = Counter()
 
     async def run(self, leadership: Leadership) -> None:
@@ -158,237 +167,254 @@ class Backbeat:
             try:
                 await self._listen(leadership, url)
             except (Blocked, Unreachable) as reason:
-                self._complain(str(reason))
-            await leadership.clock.sleep(PAUSE_SECONDS * (0.5 + self._entropy.random()))
+                self._set_problem(str(reason))
+            await leadership.clock.sleep(RECONNECT_SECONDS * (0.5 + self._entropy.random()))
 
     async def _listen(self, leadership: Leadership, url: str) -> None:
-        """Listen until the connection is lost or must be closed.
+        """Connect to a broker and handle its messages, until the connection is lost or must be closed.
 
         Raises:
-            Blocked: nothing may leave.
-            Unreachable: there is no connection.
+            Blocked: the license or the outbound rules forbid the traffic.
+            Unreachable: the connection could not be opened, or was lost.
         """
-        self._permit(leadership, url, CONNECTING_SECONDS)
-        inbox = _Inbox(self._settings.cluster, self.counts)
-        told = self._settings
-        subjects = (told.subject(told.beat_subject), told.subject(told.report_subject))
-        connection = await self._broker.connect(url, subjects, inbox.hear)
-        relay = asyncio.ensure_future(self._relay(leadership, url, connection, inbox))
+        self._require_permission(leadership, url, CONNECTING_SECONDS)
+        inbox = _BeatInbox(self._settings.cluster, self.counts)
+        settings = self._settings
+        subjects = (settings.expand_subject(settings.beat_subject), settings.expand_subject(settings.report_subject))
+        connection = await self._broker.connect(url, subjects, inbox.receive)
+        relay = asyncio.ensure_future(self._relay_messages(leadership, url, connection, inbox))
         try:
             while not relay.done():
-                self._permit(leadership, url, CLEAR_SECONDS)
-                if connection.lost is not None:
-                    raise Unreachable(connection.lost)
-                self._complain(self._silence(leadership, url))
-                await done_by(leadership.clock, leadership.clock.monotonic() + LOOK_SECONDS, relay)
+                self._require_permission(leadership, url, CLOSE_AHEAD_SECONDS)
+                if connection.disconnect_reason is not None:
+                    raise Unreachable(connection.disconnect_reason)
+                self._set_problem(self._describe_missing_beats(leadership, url))
+                await done_by(leadership.clock, leadership.clock.monotonic() + POLL_SECONDS, relay)
             await relay
         finally:
             relay.cancel()
             await connection.close()
 
-    def _permit(self, leadership: Leadership, url: str, ahead_s: float) -> None:
-        """Return if traffic is permitted now and for the next ``ahead_s`` seconds.
+    def _require_permission(self, leadership: Leadership, url: str, ahead_s: float) -> None:
+        """Check that traffic to the broker is permitted now and for the next ``ahead_s`` seconds.
 
         Raises:
-            Blocked: it is not.
+            Blocked: the license or the outbound rules forbid the traffic.
         """
         self._outside.permit("backbeat", url)
         registry = leadership.registry
-        held, then = registry.fact("license", registry.cluster_id), leadership.now_ms + round(ahead_s * 1000)
-        reason = held and lapsed(held, then, registry.setting("license_grace_ms"))
+        license_fact, until_ms = (
+            registry.fact("license", registry.cluster_id),
+            leadership.now_ms + round(ahead_s * 1000),
+        )
+        reason = license_fact and lapsed(license_fact, until_ms, registry.setting("license_grace_ms"))
         if reason is not None:
             raise Blocked(f"backbeat: within {ahead_s:g} s, {reason}")
 
-    def _silence(self, leadership: Leadership, url: str) -> str | None:
-        held = leadership.registry.fact("beat", BEAT_SUBJECT)
-        if held is not None and not _is_over(held, leadership.now_ms):
+    def _describe_missing_beats(self, leadership: Leadership, url: str) -> str | None:
+        recorded = leadership.registry.fact("beat", BEAT_SUBJECT)
+        if recorded is not None and not _is_expired(recorded, leadership.now_ms):
             return None
         dropped = ", ".join(f"{count} {what}" for what, count in sorted(self.counts.items()) if what in DROPPED)
-        heard = f"; dropped so far: {dropped}" if dropped else ""
-        return f"connected to {address_of(url)}, but no fresh beat of {self._settings.cluster} was heard{heard}"
+        detail = f"; dropped so far: {dropped}" if dropped else ""
+        return f"connected to {address_of(url)}, but no fresh beat of {self._settings.cluster} was heard{detail}"
 
-    def _complain(self, reason: str | None) -> None:
-        if reason != self.trouble and reason is not None and self.trouble is None:
+    def _set_problem(self, reason: str | None) -> None:
+        if reason != self.problem and reason is not None and self.problem is None:
             _log.warning("backbeat", reason=reason)
-        self.trouble = reason
+        self.problem = reason
 
     # --- messages -----------------------------------------------------------------------------------------------------
 
-    async def _relay(self, leadership: Leadership, url: str, connection: BrokerConnection, inbox: _Inbox) -> None:
+    async def _relay_messages(
+        self, leadership: Leadership, url: str, connection: BrokerConnection, inbox: _BeatInbox
+    ) -> None:
         """Record the frames and reports that arrive, and answer each beat with a status claim."""
         claimed = None
         while True:
             await leadership.clock.sleep(PACE_SECONDS)
-            frame, report = await inbox.newest()
+            frame, report = await inbox.take_newest()
             if report is not None:
-                await self._record(leadership, "bar_report", report.body(), _life_ms(leadership, None))
-            if frame is None or not await self._record(leadership, "beat", frame.body(), _life_ms(leadership, frame)):
+                await self._record_fact(
+                    leadership, "bar_report", report.to_fact_body(), _fact_lifetime_ms(leadership, None)
+                )
+            if frame is None or not await self._record_fact(
+                leadership, "beat", frame.to_fact_body(), _fact_lifetime_ms(leadership, frame)
+            ):
                 continue
             if frame.beat_index != claimed:
                 claimed = frame.beat_index
-                tally = await _tally(leadership)
-                self._permit(leadership, url, CLEAR_SECONDS)
-                await self._publish(
-                    leadership, connection, claim(tally, frame, self._settings.agent, leadership.principal)
+                tally = await _count_activities(leadership)
+                self._require_permission(leadership, url, CLOSE_AHEAD_SECONDS)
+                await self._publish_status(
+                    leadership, connection, build_status_claim(tally, frame, self._settings.agent, leadership.principal)
                 )
 
-    async def _record(
+    async def _record_fact(
         self, leadership: Leadership, kind: str, body: facts.Beat | facts.BarReport, lives_ms: int
     ) -> bool:
-        held, now_ms = leadership.registry.fact(kind, BEAT_SUBJECT), leadership.now_ms
-        reason = refusal(body, held, now_ms)
+        recorded, now_ms = leadership.registry.fact(kind, BEAT_SUBJECT), leadership.now_ms
+        reason = find_drop_reason(body, recorded, now_ms)
         if reason is not None:
             self.counts[reason] += 1
             return False
-        self.counts["missing"] += missing(body, held, now_ms)
-        fact = leadership.fact(kind, BEAT_SUBJECT, msgspec.to_builtins(body), lives_ms=lives_ms)
+        self.counts["missing"] += count_missed_beats(body, recorded, now_ms)
+        fact = leadership.sign_fact(kind, BEAT_SUBJECT, msgspec.to_builtins(body), lives_ms=lives_ms)
         (answer,) = await leadership.submit([fact])
         self.counts[kind if isinstance(answer, FactAccepted) else "refused"] += 1
         if not isinstance(answer, FactAccepted):
             _log.warning("a fact was not taken", kind=kind, answer=str(answer)[:300])
         return isinstance(answer, FactAccepted)
 
-    async def _publish(self, leadership: Leadership, connection: BrokerConnection, said: StatusClaim) -> None:
-        """Publish a claim. The signature covers the bytes of the message."""
-        told, data = self._settings, msgspec.json.encode(said)
-        signed = {told.key_header: leadership.principal, told.signature_header: leadership.sign(data)}
-        await connection.publish(told.subject(told.status_subject), data, signed)
+    async def _publish_status(self, leadership: Leadership, connection: BrokerConnection, status: StatusClaim) -> None:
+        """Publish the cluster's status, with a header that holds the node's signature over the message's bytes."""
+        settings, data = self._settings, msgspec.json.encode(status)
+        signed = {settings.key_header: leadership.principal, settings.signature_header: leadership.sign(data)}
+        await connection.publish(settings.expand_subject(settings.status_subject), data, signed)
         self.counts["claimed"] += 1
 
 
-class _Inbox:
-    """Holds what one connection received and `_relay` has not taken yet: the newest frame and the newest report."""
+class _BeatInbox:
+    """Holds the newest frame and the newest bar report that a connection has received, until they are recorded."""
 
     def __init__(self, cluster: str, counts: Counter[str]) -> None:
         self._cluster, self._counts = cluster, counts
         self._frame: BeatFrame | None = None
         self._report: BarReport | None = None
-        self._woken: asyncio.Future[None] | None = None
-        self._noticed: set[str] = set()
+        self._arrival: asyncio.Future[None] | None = None
+        self._logged_kinds: set[str] = set()
 
-    def hear(self, data: bytes) -> None:
+    def receive(self, data: bytes) -> None:
         """Receive a message. Never raises: unusable messages are counted, and the first of each kind is logged."""
         try:
             message = beats.decode(data)
-        except Legacy as error:
-            self._drop("legacy", error.reason)
+        except LegacyBeatMessage as error:
+            self._drop_message("legacy", error.reason)
         except Malformed as error:
-            self._drop("malformed", error.reason)
+            self._drop_message("malformed", error.reason)
         else:
-            self._keep(message)
+            self._keep_if_newest(message)
 
-    def _keep(self, message: BeatFrame | BarReport) -> None:
+    def _keep_if_newest(self, message: BeatFrame | BarReport) -> None:
         if isinstance(message, BarReport):
             if self._report is None or message.to_beat >= self._report.to_beat:
                 self._report = message
         elif message.cluster_id != self._cluster:
-            return self._drop("foreign", f"a frame of cluster {message.cluster_id}")
+            return self._drop_message("foreign", f"a frame of cluster {message.cluster_id}")
         elif self._frame is None:
             self._frame = message
         else:
             self._counts["collapsed"] += 1
-            self._frame = max(self._frame, message, key=position)
-        if self._woken is not None and not self._woken.done():
-            self._woken.set_result(None)
+            self._frame = max(self._frame, message, key=beat_position)
+        if self._arrival is not None and not self._arrival.done():
+            self._arrival.set_result(None)
 
-    def _drop(self, what: str, reason: str) -> None:
-        self._counts[what] += 1
-        if what not in self._noticed:
-            self._noticed.add(what)
-            _log.warning("backbeat: messages are ignored", what=what, reason=reason)
+    def _drop_message(self, kind: str, reason: str) -> None:
+        self._counts[kind] += 1
+        if kind not in self._logged_kinds:
+            self._logged_kinds.add(kind)
+            _log.warning("backbeat: messages are ignored", what=kind, reason=reason)
 
-    async def newest(self) -> tuple[BeatFrame | None, BarReport | None]:
-        """Wait until something arrives, and take it."""
+    async def take_newest(self) -> tuple[BeatFrame | None, BarReport | None]:
+        """Wait until a frame or a bar report has arrived, and then remove and return the newest of each."""
         while self._frame is None and self._report is None:
-            self._woken = asyncio.get_running_loop().create_future()
-            await self._woken
-        heard = self._frame, self._report
+            self._arrival = asyncio.get_running_loop().create_future()
+            await self._arrival
+        newest = self._frame, self._report
         self._frame = self._report = None
-        return heard
+        return newest
 
 
-# --- the rule ---------------------------------------------------------------------------------------------------------
+# --- deciding which messages are recorded -----------------------------------------------------------------------------
 
 
-def position(said: BeatFrame | facts.Beat | BarReport | facts.BarReport) -> tuple[int, int]:
-    """The place of a frame or a report in the count of beats."""
-    if isinstance(said, BeatFrame | facts.Beat):
-        rank = PHASES.index(said.phase) if said.phase in PHASES else -1  # the phases of other providers are not checked
-        return said.beat_index, rank
-    return said.to_beat, 0
+def beat_position(message: BeatFrame | facts.Beat | BarReport | facts.BarReport) -> tuple[int, int]:
+    """Return a key that orders frames by beat and phase, and bar reports by their last beat."""
+    if isinstance(message, BeatFrame | facts.Beat):
+        rank = (
+            PHASES.index(message.phase) if message.phase in PHASES else -1
+        )  # the phases of other providers are not checked
+        return message.beat_index, rank
+    return message.to_beat, 0
 
 
-def refusal(body: facts.Beat | facts.BarReport, held: Known | None, now_ms: int) -> str | None:
-    """Why this must not replace the recorded fact: ``late``, ``repeated`` or ``backward``. None if it may."""
+def find_drop_reason(body: facts.Beat | facts.BarReport, recorded: Known | None, now_ms: int) -> str | None:
+    """Return why a frame or bar report must not replace the recorded fact, or None if it may.
+
+    The reason is ``late``, ``repeated`` or ``backward``.
+    """
     if isinstance(body, facts.Beat) and body.deadline_at <= now_ms:
         return "late"
-    if held is None or _is_over(held, now_ms):
+    if recorded is None or _is_expired(recorded, now_ms):
         return None
-    last = position(msgspec.convert(held.body, type(body)))
-    if position(body) > last:
+    last = beat_position(msgspec.convert(recorded.body, type(body)))
+    if beat_position(body) > last:
         return None
-    return "repeated" if position(body) == last else "backward"
+    return "repeated" if beat_position(body) == last else "backward"
 
 
-def missing(body: facts.Beat | facts.BarReport, held: Known | None, now_ms: int) -> int:
-    """The number of beats between the recorded frame and this one that were not recorded."""
-    if not isinstance(body, facts.Beat) or held is None or _is_over(held, now_ms):
+def count_missed_beats(body: facts.Beat | facts.BarReport, recorded: Known | None, now_ms: int) -> int:
+    """Return the number of beats that were skipped between the recorded frame and the frame in ``body``."""
+    if not isinstance(body, facts.Beat) or recorded is None or _is_expired(recorded, now_ms):
         return 0
-    return max(0, body.beat_index - int(held.body["beat_index"]) - 1)
+    return max(0, body.beat_index - int(recorded.body["beat_index"]) - 1)
 
 
-def _is_over(held: Known, now_ms: int) -> bool:
-    return held.expires_at <= now_ms
+def _is_expired(recorded: Known, now_ms: int) -> bool:
+    return recorded.expires_at <= now_ms
 
 
-def _life_ms(leadership: Leadership, frame: BeatFrame | None) -> int:
-    """How long a fact lives: the beats that make a window unknown, at the tempo of this frame or of the newest
-    recorded one."""
+def _fact_lifetime_ms(leadership: Leadership, frame: BeatFrame | None) -> int:
+    """Return how long a beat or bar report stays valid, which is `beat_stale_after_beats` beats.
+
+    The tempo is that of ``frame``, or that of the newest recorded frame if ``frame`` is None.
+    """
     registry = leadership.registry
-    held = registry.fact("beat", BEAT_SUBJECT)
+    recorded = registry.fact("beat", BEAT_SUBJECT)
     if frame is not None:
-        tempo_mbpm = frame.body().tempo_mbpm
+        tempo_mbpm = frame.to_fact_body().tempo_mbpm
     else:
-        tempo_mbpm = FIRST_TEMPO_MBPM if held is None else int(held.body["tempo_mbpm"])
+        tempo_mbpm = FIRST_TEMPO_MBPM if recorded is None else int(recorded.body["tempo_mbpm"])
     return int(registry.setting("beat_stale_after_beats")) * MS_PER_BEAT_AT_1_MBPM // max(tempo_mbpm, 1)
 
 
 # --- the status claim -------------------------------------------------------------------------------------------------
 
 
-def claim(tally: Mapping[str, int], frame: BeatFrame, agent: str, principal: str) -> StatusClaim:
-    """The cluster's status for this beat: the most frequent activity of the projects in execution, with all counts in
-    the notes.
+def build_status_claim(tally: Mapping[str, int], frame: BeatFrame, agent: str, principal: str) -> StatusClaim:
+    """Build the status that the cluster publishes for a beat.
 
-    The clock value follows the frame's, as in an answer. Its wall part, 16 bits of undocumented meaning, is copied.
+    Its state is the most frequent activity among the projects in execution, and its notes have all counts. Its clock
+    value follows the frame's, as that of a response would. The wall part of that value, 16 bits whose meaning is not
+    documented, is copied.
     """
-    busy = [word for word in WORDS if tally.get(word)]
-    state_word = max(busy, key=lambda word: tally[word]) if busy else "idle"
+    busy = [activity for activity in ACTIVITIES if tally.get(activity)]
+    main_activity = max(busy, key=lambda activity: tally[activity]) if busy else "idle"
     wall, logical, _ = frame.hlc.split(":")
     return StatusClaim(
         agent_id=agent,
         beat_index=frame.beat_index,
-        state=state_word,
-        notes=", ".join(f"{tally[word]} {word}" for word in (*WORDS, "idle") if tally.get(word)),
+        state=main_activity,
+        notes=", ".join(f"{tally[activity]} {activity}" for activity in (*ACTIVITIES, "idle") if tally.get(activity)),
         hlc=f"{wall}:{(int(logical, 16) + 1) & 0xFFFF:04x}:{principal[-4:]}",
     )
 
 
-async def _tally(leadership: Leadership) -> Counter[str]:
-    """The number of projects per activity, in the words of a claim."""
+async def _count_activities(leadership: Leadership) -> Counter[str]:
+    """Count the projects by activity, such as `planning` or `idle`, as a status claim names them."""
     tally: Counter[str] = Counter()
     for number, project_id in enumerate(leadership.machine.project_ids(), 1):
         project = leadership.machine.project(project_id)
         if project is not None and isinstance(project.regions, ProjectRegions):
-            tally[_word(project, project.regions)] += 1
+            tally[_project_activity(project, project.regions)] += 1
         if number % PROJECTS_BETWEEN_PAUSES == 0:
             await leadership.clock.sleep(0)  # let callers go first
     return tally
 
 
-def _word(project: Project, regions: ProjectRegions) -> str:
+def _project_activity(project: Project, regions: ProjectRegions) -> str:
     if regions.lifecycle.phase != "EXECUTION":
         return "idle"
     control = state.control(regions)
-    held = project.quarantined or control["Paused"] or control["Recovering"]
-    return "blocked" if held else _WORD_OF_PHASE[regions.execution.phase]
+    is_blocked = project.quarantined or control["Paused"] or control["Recovering"]
+    return "blocked" if is_blocked else _ACTIVITY_OF_PHASE[regions.execution.phase]

@@ -4,7 +4,7 @@ A frame, and an issue in a report, may not have members that the schema does not
 names more than is known here. Everything the schema accepts is accepted, except numbers that a fact cannot hold (|n| >
 2^53 - 1). The bodies of `facts` hold integers only: tempo in thousandths of a beat per minute, times in milliseconds.
 
-This module only defines values. `backbeat` decides what to do with a message that is new, old or from another cluster.
+This module only defines the messages. `backbeat` decides what to do with one that is new, old or from another cluster.
 """
 
 from __future__ import annotations
@@ -56,8 +56,8 @@ class BeatFrame(
         if not math.isclose(self.tempo_bpm * 10, round(self.tempo_bpm * 10), rel_tol=0, abs_tol=1e-9):
             raise ValueError(f"tempo_bpm: expected a multiple of 0.1, got {self.tempo_bpm!r}")
 
-    def body(self) -> facts.Beat:
-        """The fact made from it."""
+    def to_fact_body(self) -> facts.Beat:
+        """Convert the frame to the body of a `beat` fact."""
         return facts.Beat(
             cluster_id=self.cluster_id,
             beat_index=self.beat_index,
@@ -69,7 +69,7 @@ class BeatFrame(
         )
 
 
-class Issue(Struct, frozen=True, forbid_unknown_fields=True):
+class BarIssue(Struct, frozen=True, forbid_unknown_fields=True):
     """A kind of problem in a bar, and how often it occurred."""
 
     severity: str
@@ -78,7 +78,10 @@ class Issue(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class BarReport(Struct, frozen=True, kw_only=True, tag_field="type", tag="backbeat.barreport.v1"):
-    """Reverb's report about a finished bar (INT-C). ``from_beat`` and ``to_beat`` are part of the bar."""
+    """The report about a finished bar that the Reverb service sends (INT-C).
+
+    The bar includes both ``from_beat`` and ``to_beat``.
+    """
 
     window_id: WindowId
     from_beat: Index
@@ -88,14 +91,14 @@ class BarReport(Struct, frozen=True, kw_only=True, tag_field="type", tag="backbe
     help_promises_fulfilled: Count
     secret_rotations_ok: bool
     tempo_drift_ms: Annotated[float, Meta(ge=-INTEGER_MAX, le=INTEGER_MAX)]
-    issues: Annotated[tuple[Issue, ...], Meta(max_length=100)] = ()
+    issues: Annotated[tuple[BarIssue, ...], Meta(max_length=100)] = ()
 
     def __post_init__(self) -> None:
         if self.from_beat > self.to_beat:
             raise ValueError(f"to_beat: {self.to_beat} is before from_beat, {self.from_beat}")
 
-    def body(self) -> facts.BarReport:
-        """The fact made from it."""
+    def to_fact_body(self) -> facts.BarReport:
+        """Convert the report to the body of a `bar_report` fact."""
         return facts.BarReport(
             window_id=self.window_id,
             from_beat=self.from_beat,
@@ -111,7 +114,7 @@ class BarReport(Struct, frozen=True, kw_only=True, tag_field="type", tag="backbe
 class StatusClaim(
     Struct, frozen=True, forbid_unknown_fields=True, kw_only=True, tag_field="type", tag="backbeat.statusclaim.v1"
 ):
-    """An agent's report about itself (INT-B), with the members that SWOOSH fills in."""
+    """The status that an agent publishes at each beat (INT-B). Only the fields that SWOOSH fills in are defined."""
 
     agent_id: Annotated[str, Meta(pattern=AGENT_NAME)]
     beat_index: Index
@@ -120,33 +123,33 @@ class StatusClaim(
     hlc: Hlc
 
 
-class Legacy(Malformed):
-    """A ``{bar, beat}`` message from before INT-A."""
+class LegacyBeatMessage(Malformed):
+    """Raised for a message in the old ``{bar, beat}`` format, which BACKBEAT used before its BeatFrame schema."""
 
 
-_heard: msgspec.json.Decoder[BeatFrame | BarReport] = msgspec.json.Decoder(BeatFrame | BarReport)
+_decoder: msgspec.json.Decoder[BeatFrame | BarReport] = msgspec.json.Decoder(BeatFrame | BarReport)
 
 
 def decode(data: bytes) -> BeatFrame | BarReport:
-    """Decode a message from Pulse or Reverb.
+    """Decode a BACKBEAT message, which is either a beat frame or a bar report.
 
     Raises:
-        Malformed: it is neither a frame nor a report, or does not match its schema; the reason names the member.
-        Legacy: it has the old form.
+        Malformed: the message is neither of these, or does not match its schema; the reason names the field.
+        LegacyBeatMessage: the message has the old ``{bar, beat}`` format.
     """
     if len(data) > MESSAGE_BYTES_MAX:
         raise Malformed(f"backbeat: {len(data)} bytes; at most {MESSAGE_BYTES_MAX} are read")
     try:
-        return _heard.decode(data)
+        return _decoder.decode(data)
     except UNREADABLE as error:
         if _is_legacy(data):
-            raise Legacy("backbeat: a {bar, beat} message from before INT-A") from None
+            raise LegacyBeatMessage("backbeat: a {bar, beat} message from before INT-A") from None
         raise Malformed(f"backbeat: {error}") from None
 
 
 def _is_legacy(data: bytes) -> bool:
     try:
-        found = msgspec.json.decode(data)
+        document = msgspec.json.decode(data)
     except UNREADABLE:
         return False
-    return isinstance(found, dict) and "type" not in found and {"bar", "beat"} <= set(found)
+    return isinstance(document, dict) and "type" not in document and {"bar", "beat"} <= set(document)

@@ -1,7 +1,7 @@
 """The interface between a provider and a message broker.
 
-A connection is opened on request and never reopens by itself: the provider decides when to connect,
-whether anything may leave, and what to do when it is lost. The real broker is in `cluster.providers.nats`.
+A connection is opened on request and never reopens by itself. The provider decides when to connect, whether traffic is
+permitted, and what to do when the connection is lost. The implementation for NATS is in `cluster.providers.nats`.
 """
 
 from __future__ import annotations
@@ -13,9 +13,12 @@ OnMessage = Callable[[bytes], None]
 """Called with each message that arrives. It must neither block nor raise."""
 
 
-class Access(NamedTuple):
-    """How to connect to a broker: the content of the credentials file, the trusted authorities, our own certificate,
-    and whether encryption begins before the broker's greeting."""
+class BrokerAccess(NamedTuple):
+    """The credentials and TLS settings for connecting to a broker.
+
+    ``login`` is the content of the credentials file. ``authorities`` and ``certificate`` name the files with the
+    trusted authorities and the client certificate. With ``handshake_first``, TLS starts before the broker's greeting.
+    """
 
     login: str = ""
     authorities: str = ""
@@ -28,12 +31,12 @@ class BrokerConnection(Protocol):
     """A connection to a broker, until it is closed or lost."""
 
     @property
-    def lost(self) -> str | None:
+    def disconnect_reason(self) -> str | None:
         """Why the connection was lost; None while it is open."""
         ...
 
     async def publish(self, subject: str, data: bytes, headers: Mapping[str, str]) -> None:
-        """Send a message. It is unknown whether it arrives.
+        """Send a message. The broker does not confirm that it has arrived.
 
         Raises:
             Unreachable: the connection is lost.
@@ -46,12 +49,12 @@ class BrokerConnection(Protocol):
 
 
 class Broker(Protocol):
-    """A broker to connect to."""
+    """A message broker to which a provider can open connections."""
 
-    async def connect(self, url: str, subjects: Sequence[str], hear: OnMessage) -> BrokerConnection:
+    async def connect(self, url: str, subjects: Sequence[str], on_message: OnMessage) -> BrokerConnection:
         """Open a connection that receives all messages on these subjects.
 
         Raises:
-            Unreachable: no connection was possible.
+            Unreachable: the connection could not be opened.
         """
         ...

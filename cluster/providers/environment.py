@@ -1,13 +1,12 @@
-"""Environments: the leader carries out committed saga steps through the effect receiver, and watches running
-environments.
+"""Provisions and reverts the assets of project environments through the effect receiver, and checks their health.
 
-If committed state says REQUESTED or REVERTING, the leader sends the request to the receiver, again and again under the
-same name, until the receiver answers with a receipt. It then proposes the receipt under the node's key. So the next
-leader can continue at the same point, and a receiver that knows the name does nothing twice. Each call carries the term
-and the log index at which the step was committed: a receiver refuses calls that are older than any it has seen
+While the committed state of an asset is REQUESTED or REVERTING, the leader keeps sending the request to the receiver
+under the same id, until the receiver responds with a receipt. It then proposes the receipt under the node's key. So the
+next leader can continue at the same point, and a receiver that knows the id does nothing twice. Each call carries the
+term and the log index at which the step was committed: a receiver refuses calls that are older than any it has seen
 (docs/reference/effect-hooks.md).
 
-The receiver is asked only about the health of assets. A project without assets is none of its business.
+The receiver is asked about a project's health only if the project has assets.
 
 No answer means "unknown", and an answer outside the protocol is an error; neither counts as progress. This module must
 never decide to provision or revert something: proposers sign those decisions.
@@ -24,9 +23,9 @@ import msgspec
 
 from cluster.network.outbound import Call, Outside, Reply
 from cluster.providers import lenient
-from cluster.providers.provider import OVERTAKEN, Leadership, Provider, fact_refused
-from cluster.providers.system import Host, System, is_http_url
-from cluster.providers.task_pool import TaskPool, Trouble
+from cluster.providers.provider import CONFLICT_CODES, Leadership, Provider, describe_fact_refusal
+from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
+from cluster.providers.task_pool import ProviderTaskError, TaskPool
 from cluster.runtime import exits
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import AtLeastOne, SealedFile
@@ -42,26 +41,26 @@ from swoosh.proposal import STEWARD_KEY
 from swoosh.regions.environment import POOL
 from swoosh.state import Asset, ProjectRegions
 
-LOOK_SECONDS = 0.05
-PROJECTS_AT_A_LOOK = 200
-AGAIN_SECONDS = 1.0
-"""The pause after "still in progress", and after a receipt that did not get into the log."""
+POLL_SECONDS = 0.05
+PROJECTS_PER_POLL = 200
+RETRY_SECONDS = 1.0
+"""The pause before a retry, if the receiver is still working or its receipt did not get into the log."""
 FACT_LIFE_MS = 120_000
 WITHDRAWN_FACT_LIFE_MS = 1_000
-"""A fact cannot be deleted. To withdraw one, the leader reports it again with this short life."""
-LOOKS_UNTIL_BELIEVED = 3
+"""A fact cannot be deleted. To withdraw one, the leader records it again with this short lifetime."""
+HEALTH_CHANGE_THRESHOLD = 3
 """A changed health must be seen this many times in a row before it is reported, so that short changes are ignored."""
 
-_ANSWERS = {"REQUESTED": "ENVIRONMENT_EFFECT_CONFIRMED", "REVERTING": "ENVIRONMENT_EFFECT_REVERTED"}
+_RECEIPT_TRANSITIONS = {"REQUESTED": "ENVIRONMENT_EFFECT_CONFIRMED", "REVERTING": "ENVIRONMENT_EFFECT_REVERTED"}
 _ACTIONS = {"REQUESTED": "provision", "REVERTING": "revert"}
 _CHECKED_PHASES = ("HEALTHCHECK", "READY", "DEGRADED")
 
 T = TypeVar("T")
-Job = Callable[[Leadership, str], Awaitable[float]]
+ProjectJob = Callable[[Leadership, str], Awaitable[float]]
 """Does something for one project, and returns the seconds until it may be due again."""
 
 
-class Hook(System, frozen=True):
+class EffectReceiverSettings(SystemSettings, frozen=True):
     """The effect receiver: your service that creates and removes a project's assets, such as virtual machines."""
 
     url: str = ""
@@ -80,13 +79,13 @@ class Hook(System, frozen=True):
         if self.url and not is_http_url(self.url):
             yield "environment.url: expected http(s)://host, without a password"
 
-    def providers(self, host: Host) -> Iterator[Provider]:
+    def create_providers(self, host: ProviderContext) -> Iterator[Provider]:
         if self.url:
-            yield Environments(self, host.outside, host.entropy)
+            yield EnvironmentProvisioner(self, host.outside, host.entropy)
 
 
-class Receipt(msgspec.Struct, frozen=True):
-    """A receiver's answer once an effect is in place, or reverted."""
+class EffectReceipt(msgspec.Struct, frozen=True):
+    """The effect receiver's response once it has applied or reverted an effect."""
 
     receipt: str
 
@@ -94,80 +93,87 @@ class Receipt(msgspec.Struct, frozen=True):
         check_hashes("receipt", self.receipt)
 
 
-class Free(msgspec.Struct, frozen=True):
+class FreeCapacity(msgspec.Struct, frozen=True):
     """The capacity that a receiver has left."""
 
     units_free: Count
 
 
-class Condition(msgspec.Struct, frozen=True):
+class EnvironmentHealth(msgspec.Struct, frozen=True):
     """The health of a project's environment."""
 
     status: Literal["green", "amber", "red"]
     detail: str = ""
 
 
-class Environments:
-    """Works with one effect receiver, for all projects."""
+class EnvironmentProvisioner:
+    """The provider that calls the effect receiver for all projects."""
 
     name = "environment"
 
-    def __init__(self, hook: Hook, outside: Outside, entropy: Entropy) -> None:
-        self._hook, self._outside, self._entropy = hook, outside, entropy
-        self._unseen: list[str] = []
-        self._doubts: dict[str, int] = {}
-        self.trouble: str | None = None
+    def __init__(self, settings: EffectReceiverSettings, outside: Outside, entropy: Entropy) -> None:
+        self._settings, self._outside, self._entropy = settings, outside, entropy
+        self._unpolled_projects: list[str] = []
+        self._changed_health_counts: dict[str, int] = {}
+        self.problem: str | None = None
 
     async def run(self, leadership: Leadership) -> None:
-        """Carry out steps and check environments, until cancelled."""
+        """Carry out the requested effects and check capacity and health, until cancelled."""
         pool = TaskPool(leadership.clock, self._entropy)
-        self._unseen, self._doubts = [], {}
+        self._unpolled_projects, self._changed_health_counts = [], {}
         try:
             while True:
                 pool.collect()
                 if leadership.caught_up:  # before that, a step that is already done may look due
-                    self._look(leadership, pool)
-                self.trouble = pool.trouble
-                await leadership.clock.sleep(LOOK_SECONDS)
+                    self._start_due_tasks(leadership, pool)
+                self.problem = pool.problem
+                await leadership.clock.sleep(POLL_SECONDS)
         finally:
             pool.cancel()
 
-    def _look(self, leadership: Leadership, pool: TaskPool) -> None:
+    def _start_due_tasks(self, leadership: Leadership, pool: TaskPool) -> None:
         """Start the tasks that are due, for a few projects at a time."""
-        pool.begin("capacity", partial(self._capacity, leadership))
-        ids = self._unseen or leadership.machine.project_ids()
-        self._unseen = ids[PROJECTS_AT_A_LOOK:]
-        for project_id in ids[:PROJECTS_AT_A_LOOK]:
-            regions = _alive(leadership, project_id)
+        pool.start_if_due("capacity", partial(self._check_capacity, leadership))
+        ids = self._unpolled_projects or leadership.machine.project_ids()
+        self._unpolled_projects = ids[PROJECTS_PER_POLL:]
+        for project_id in ids[:PROJECTS_PER_POLL]:
+            regions = _get_active_regions(leadership, project_id)
             due = {
-                f"effect of {project_id}": self._effect if regions and asset_in_flight(regions.environment) else None,
-                f"health of {project_id}": self._health_job(leadership, project_id, regions) if regions else None,
+                f"effect of {project_id}": self._run_effect
+                if regions and asset_in_flight(regions.environment)
+                else None,
+                f"health of {project_id}": self._choose_health_job(leadership, project_id, regions)
+                if regions
+                else None,
             }
             for name, job in due.items():
                 if job is None:
                     pool.forget(name)
                 else:
-                    pool.begin(name, partial(job, leadership, project_id))
+                    pool.start_if_due(name, partial(job, leadership, project_id))
 
     # --- effects ------------------------------------------------------------------------------------------------------
 
-    async def _effect(self, leadership: Leadership, project_id: str) -> float:
-        """Carry out the current step and propose its receipt."""
-        step = _in_flight(leadership, project_id)
+    async def _run_effect(self, leadership: Leadership, project_id: str) -> float:
+        """Have the receiver carry out the project's pending effect, and propose the receipt.
+
+        Return the seconds until the next attempt.
+        """
+        step = _find_pending_asset(leadership, project_id)
         if step is None:
             return 0.0
         exits.failpoint("effect.committed")
-        receipt = await self._carry_out(leadership, project_id, *step)
+        receipt = await self._request_effect(leadership, project_id, *step)
         exits.failpoint("effect.answered")
         if receipt is None:
-            return AGAIN_SECONDS
-        answered = await self._propose(leadership, project_id, *step, receipt)
+            return RETRY_SECONDS
+        is_done = await self._propose_receipt(leadership, project_id, *step, receipt)
         exits.failpoint("effect.proposed")
-        return 0.0 if answered else AGAIN_SECONDS
+        return 0.0 if is_done else RETRY_SECONDS
 
-    async def _carry_out(self, leadership: Leadership, project_id: str, name: str, asset: Asset) -> str | None:
-        """Ask the receiver to carry out the step. Returns the receipt, or None while the receiver is still working."""
-        cluster_id = self._hook.cluster_id or leadership.machine.cluster_id
+    async def _request_effect(self, leadership: Leadership, project_id: str, name: str, asset: Asset) -> str | None:
+        """Ask the receiver to provision or revert an asset. Return the receipt, or None while it is still working."""
+        cluster_id = self._settings.cluster_id or leadership.machine.cluster_id
         request = {
             "cluster_id": cluster_id,
             "project": project_id,
@@ -179,124 +185,145 @@ class Environments:
             "term": leadership.term,
             "index": asset.index,
         }
-        reply = await self._ask("POST", "/effects", project_id, canonical.encode(request))
+        reply = await self._call_receiver("POST", "/effects", project_id, canonical.encode(request))
         if reply.status == 202:
             return None
         if reply.status == 409:
-            raise Trouble(f"asset {name} is fenced: a later leader has already called: {_text(reply)}")
-        return _decode(reply, Receipt).receipt
+            raise ProviderTaskError(
+                f"asset {name} is fenced: a later leader has already called: {_body_excerpt(reply)}"
+            )
+        return _decode_response(reply, EffectReceipt).receipt
 
-    async def _propose(self, leadership: Leadership, project_id: str, name: str, asset: Asset, receipt: str) -> bool:
-        """Propose a receipt. Returns whether it is in the log; if not, the same request and proposal are repeated."""
+    async def _propose_receipt(
+        self, leadership: Leadership, project_id: str, name: str, asset: Asset, receipt: str
+    ) -> bool:
+        """Propose the receipt for an asset. Return False if the request and the proposal must be repeated."""
         project = leadership.machine.project(project_id)
-        if project is None or _in_flight(leadership, project_id) != (name, asset):
+        if project is None or _find_pending_asset(leadership, project_id) != (name, asset):
             return True
-        transition, epoch = _ANSWERS[asset.state], project.regions.epoch.get("Environment", 0)
+        transition, epoch = _RECEIPT_TRANSITIONS[asset.state], project.regions.epoch.get("Environment", 0)
         inputs = {"asset": name, "effect": asset.effect, "receipt": receipt}
-        item = leadership.proposal(project, transition, inputs, key=f"{STEWARD_KEY}{transition}:{epoch}")
+        item = leadership.sign_proposal(project, transition, inputs, key=f"{STEWARD_KEY}{transition}:{epoch}")
         (answer,) = await leadership.submit([item])
-        if isinstance(answer, Refused) and answer.code not in OVERTAKEN:
-            raise Trouble(f"{transition} for asset {name} is refused: {answer.code}: {'; '.join(answer.reasons)}")
+        if isinstance(answer, Refused) and answer.code not in CONFLICT_CODES:
+            raise ProviderTaskError(
+                f"{transition} for asset {name} is refused: {answer.code}: {'; '.join(answer.reasons)}"
+            )
         return isinstance(answer, Accepted)
 
     # --- capacity and health ------------------------------------------------------------------------------------------
 
-    async def _capacity(self, leadership: Leadership) -> float:
-        free = _decode(await self._ask("GET", "/capacity"), Free)
-        return await self._say(leadership, "capacity", POOL, {"units_free": free.units_free})
+    async def _check_capacity(self, leadership: Leadership) -> float:
+        free = _decode_response(await self._call_receiver("GET", "/capacity"), FreeCapacity)
+        return await self._record_fact(leadership, "capacity", POOL, {"units_free": free.units_free})
 
-    def _health_job(self, leadership: Leadership, project_id: str, regions: ProjectRegions) -> Job | None:
-        """Choose what is to be done about a project's health, if anything."""
+    def _choose_health_job(self, leadership: Leadership, project_id: str, regions: ProjectRegions) -> ProjectJob | None:
+        """Return the job that checks or withdraws the project's health fact, or None if neither is needed."""
         if regions.environment.assets:
-            return self._health if regions.environment.phase in _CHECKED_PHASES else None
-        held = leadership.registry.fact("health", project_id)
-        if held is not None and held.expires_at > leadership.now_ms and is_from_receiver(leadership.registry, held):
-            return self._withdraw
+            return self._check_health if regions.environment.phase in _CHECKED_PHASES else None
+        recorded = leadership.registry.fact("health", project_id)
+        if (
+            recorded is not None
+            and recorded.expires_at > leadership.now_ms
+            and is_from_receiver(leadership.registry, recorded)
+        ):
+            return self._withdraw_health
         return None
 
-    async def _withdraw(self, leadership: Leadership, project_id: str) -> float:
-        """End what the receiver said about a project that has no assets now. Guards would go on reading it."""
-        held = leadership.registry.fact("health", project_id)
-        if held is not None:
-            short = leadership.fact("health", project_id, held.body, lives_ms=WITHDRAWN_FACT_LIFE_MS)
-            (answer,) = await leadership.submit([short])
-            if (trouble := fact_refused("health", answer)) is not None:
-                raise Trouble(trouble)
+    async def _withdraw_health(self, leadership: Leadership, project_id: str) -> float:
+        """Let the health fact of a project without assets expire soon, because guards would otherwise keep using it."""
+        recorded = leadership.registry.fact("health", project_id)
+        if recorded is not None:
+            short_lived = leadership.sign_fact("health", project_id, recorded.body, lives_ms=WITHDRAWN_FACT_LIFE_MS)
+            (answer,) = await leadership.submit([short_lived])
+            if (problem := describe_fact_refusal("health", answer)) is not None:
+                raise ProviderTaskError(problem)
         return 2 * WITHDRAWN_FACT_LIFE_MS / 1000
 
-    async def _health(self, leadership: Leadership, project_id: str) -> float:
-        seen = _decode(await self._ask("GET", f"/health/{quote(project_id, safe='')}", project_id), Condition)
-        body = {"status": seen.status, "detail": lenient.clean(seen.detail)[:200]}
-        held = leadership.registry.fact("health", project_id)
-        if held is not None and held.expires_at > leadership.now_ms:
-            self._doubts[project_id] = 0 if held.body["status"] == seen.status else self._doubts.get(project_id, 0) + 1
-            if 0 < self._doubts[project_id] < LOOKS_UNTIL_BELIEVED:
-                return self._hook.every_ms / 1000
-            if self._doubts[project_id] == 0:
-                body = held.body  # only a change updates the detail, or each new wording would make an entry
-        self._doubts.pop(project_id, None)
-        return await self._say(leadership, "health", project_id, body)
+    async def _check_health(self, leadership: Leadership, project_id: str) -> float:
+        health = _decode_response(
+            await self._call_receiver("GET", f"/health/{quote(project_id, safe='')}", project_id), EnvironmentHealth
+        )
+        body = {"status": health.status, "detail": lenient.clean(health.detail)[:200]}
+        recorded = leadership.registry.fact("health", project_id)
+        if recorded is not None and recorded.expires_at > leadership.now_ms:
+            self._changed_health_counts[project_id] = (
+                0 if recorded.body["status"] == health.status else self._changed_health_counts.get(project_id, 0) + 1
+            )
+            if 0 < self._changed_health_counts[project_id] < HEALTH_CHANGE_THRESHOLD:
+                return self._settings.every_ms / 1000
+            if self._changed_health_counts[project_id] == 0:
+                body = recorded.body  # only a change updates the detail, or each new wording would make an entry
+        self._changed_health_counts.pop(project_id, None)
+        return await self._record_fact(leadership, "health", project_id, body)
 
-    async def _say(self, leadership: Leadership, kind: str, subject: str, body: dict[str, Any]) -> float:
+    async def _record_fact(self, leadership: Leadership, kind: str, subject: str, body: dict[str, Any]) -> float:
         answer = await leadership.observe(kind, subject, body, lives_ms=FACT_LIFE_MS)
-        if (trouble := fact_refused(kind, answer)) is not None:
-            raise Trouble(trouble)
-        return self._hook.every_ms / 1000
+        if (problem := describe_fact_refusal(kind, answer)) is not None:
+            raise ProviderTaskError(problem)
+        return self._settings.every_ms / 1000
 
     # --- the receiver -------------------------------------------------------------------------------------------------
 
-    async def _ask(self, method: str, path: str, project: str | None = None, body: bytes | None = None) -> Reply:
+    async def _call_receiver(
+        self, method: str, path: str, project: str | None = None, body: bytes | None = None
+    ) -> Reply:
         headers = {"Accept": "application/json"}
         if body is not None:
             headers["Content-Type"] = "application/json"
-        if self._hook.token:
-            headers["Authorization"] = f"Bearer {self._hook.token}"
-        url = self._hook.url.rstrip("/") + path
+        if self._settings.token:
+            headers["Authorization"] = f"Bearer {self._settings.token}"
+        url = self._settings.url.rstrip("/") + path
         return await self._outside.request(
-            Call("environment", method, url, body, headers, project, timeout=self._hook.timeout_ms / 1000)
+            Call("environment", method, url, body, headers, project, timeout=self._settings.timeout_ms / 1000)
         )
 
 
 def effect_id(cluster_id: str, project_id: str, name: str, asset: Asset) -> str:
-    """The name of a request at the receiver. Proposers may reuse a name in another allocation or project, so the log
-    index makes it unique."""
+    """Return the id by which the receiver recognises a repeated request.
+
+    Proposers may reuse an effect's name in another allocation or project, so the id also covers the log index.
+    """
     named = {"project": project_id, "asset": name, "effect": asset.effect, "index": asset.index}
     return digest("effect", {"cluster_id": cluster_id, **named})
 
 
 def is_from_receiver(registry: Registry, health: Known) -> bool:
-    """Whether a health fact is the receiver's answer, which a node signs, and not that of a probe with its own key."""
+    """Return whether a health fact came from the effect receiver, and not from an outside probe with its own key.
+
+    The receiver's responses are signed by a node.
+    """
     provider = registry.cluster.identities.entries.get(health.provider)
     return provider is not None and "node" in provider.roles
 
 
-def _alive(leadership: Leadership, project_id: str) -> ProjectRegions | None:
-    """The regions of a project that can still accept a receipt."""
+def _get_active_regions(leadership: Leadership, project_id: str) -> ProjectRegions | None:
+    """Return a project's regions, or None if the project does not exist or is terminated."""
     project = leadership.machine.project(project_id)
     if project is None or not isinstance(project.regions, ProjectRegions):
         return None
     return None if project.regions.lifecycle.phase == "TERMINATED" else project.regions
 
 
-def _in_flight(leadership: Leadership, project_id: str) -> tuple[str, Asset] | None:
-    regions = _alive(leadership, project_id)
+def _find_pending_asset(leadership: Leadership, project_id: str) -> tuple[str, Asset] | None:
+    regions = _get_active_regions(leadership, project_id)
     name = None if regions is None else asset_in_flight(regions.environment)
     return None if regions is None or name is None else (name, regions.environment.assets[name])
 
 
-def _decode(reply: Reply, kind: type[T]) -> T:
-    """Decode the receiver's answer.
+def _decode_response(reply: Reply, kind: type[T]) -> T:
+    """Decode the body of the effect receiver's response as the given type.
 
     Raises:
-        Trouble: it does not follow the protocol.
+        ProviderTaskError: the response does not follow the protocol.
     """
     if reply.status != 200:
-        raise Trouble(f"the receiver answers {reply.status}: {_text(reply)}")
+        raise ProviderTaskError(f"the receiver answers {reply.status}: {_body_excerpt(reply)}")
     try:
         return msgspec.json.decode(reply.body, type=kind)
     except UNREADABLE as error:
-        raise Trouble(f"not an answer of an effect receiver: {error}") from None
+        raise ProviderTaskError(f"not an answer of an effect receiver: {error}") from None
 
 
-def _text(reply: Reply) -> str:
+def _body_excerpt(reply: Reply) -> str:
     return reply.body[:200].decode("utf-8", "replace").strip() or "nothing more"

@@ -1,4 +1,4 @@
-"""The table ``[issues]``. cluster/http/whoosh/webhooks.py says how issues become tasks."""
+"""The `[issues]` table of `swoosh.toml`. See cluster/http/whoosh/webhooks.py for how issues become tasks."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from cluster.providers.system import Files, parsed
+from cluster.providers.system import ConfigFileReader, parse_with_location
 from cluster.runtime.section import SealedFile, Section, opened
 from cluster.security import webhook_seals
 from swoosh.inputs import is_printable
 from swoosh.state import ForgeKind
 
 
-class Issues(Section, frozen=True):
+class IssueSettings(Section, frozen=True):
     """Webhooks that turn issues at Gitea, GitHub and GitLab into tasks. `swoosh up --forge` needs none of these
     keys."""
 
@@ -36,14 +36,16 @@ class Issues(Section, frozen=True):
             if not (is_printable(rest) and rest) or (colon and forge not in self.secrets):
                 yield f"issues.authors: expected NAME, or {', '.join(sorted(self.secrets))}:NAME, got {name[:80]!r}"
 
-    def load(self, files: Files) -> Issues:
-        """The table with its sealed files opened, and its label and authors in lower case.
+    def load(self, files: ConfigFileReader) -> IssueSettings:
+        """Return a copy of these settings with the sealed files opened, and the label and authors in lower case.
 
         Raises:
             Malformed: a signing token is damaged.
         """
         table = opened(self, "issues", files.folder, files.secret)
-        parsed(f"issues.gitlab_secret: {self.gitlab_secret}", webhook_seals.signing_key, table.gitlab_secret)
+        parse_with_location(
+            f"issues.gitlab_secret: {self.gitlab_secret}", webhook_seals.signing_key, table.gitlab_secret
+        )
         return replace(table, label=self.label.strip().lower(), authors=tuple(map(str.lower, self.authors)))
 
     @property
@@ -51,11 +53,11 @@ class Issues(Section, frozen=True):
         """The secret of each forge's webhooks; empty for a forge whose webhooks are refused."""
         return {kind.value: getattr(self, f"{kind}_secret") for kind in ForgeKind}
 
-    def trusts(self, forge: str, author: str) -> bool:
-        """Whether this author's issues are tasks without a label."""
+    def trusts_author(self, forge: str, author: str) -> bool:
+        """Return whether this author's issues become tasks even without the label."""
         name = author.lower()
         return bool(name) and (name in self.authors or f"{forge}:{name}" in self.authors)
 
 
-NO_SECRETS = Issues()
-"""Every webhook is refused, unless ``whoosh.gitea_secret`` lets in those of Gitea."""
+NO_SECRETS = IssueSettings()
+"""With these settings every webhook is refused, except Gitea's if ``whoosh.gitea_secret`` is set."""

@@ -1,4 +1,4 @@
-"""KACHING, the license authority. It is asked before a license ends, and only its signed answers count.
+"""Renews the cluster's license at KACHING, the license authority. Only its signed responses are trusted.
 
 There are three cases (Brief §6, §11). *Active*: a signed token says so, and the fact lives as long as the token.
 *Refused*: a signed token says suspended or denied; that takes effect at once. *No answer*: the authority is unreachable
@@ -10,8 +10,8 @@ No public document describes its requests and answers. So this module uses the s
 token in JWS compact form signed with Ed25519 (RFC 7515, RFC 8037), and the configuration names every path, header and
 member. An empty name means that the item is not sent or not expected.
 
-A token is accepted only if the authority's key signed it for this cluster and license, as the answer to this request
-(its nonce), and at a time close to ours. It is never stored: only its content and its fingerprint are recorded, and a
+A token is accepted only if the authority's key signed it for this cluster and license, with the nonce of this request,
+and at a time close to the node's. The token is never stored: only its content and its fingerprint are recorded, and a
 new leader continues from that fact.
 """
 
@@ -29,9 +29,9 @@ import structlog
 from msgspec import field
 
 from cluster.network.outbound import Blocked, Busy, Call, Outside, Reply, Unreachable
-from cluster.providers.license import LOOK_SECONDS, LicenseFile
+from cluster.providers.license import POLL_SECONDS, LicenseFile
 from cluster.providers.provider import Leadership, Provider
-from cluster.providers.system import Host, System, is_http_url
+from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
 from cluster.runtime.backoff import Backoff
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import SealedFile, Section
@@ -44,20 +44,20 @@ from swoosh.outcome import FactAccepted
 
 RETRY_SECONDS = 1.0
 RETRY_SECONDS_MAX = 30.0
-AFTER_A_NO_SECONDS = 5.0
+RETRY_AFTER_REFUSAL_SECONDS = 5.0
 JITTER = 0.2
 """Pauses are shortened at random by up to this share, so that clusters do not all ask at the same time."""
 NONCE_BYTES = 16
 TIMEOUT_SECONDS = 5.0
-CLOCKS_APART_MS = 5 * 60_000
+CLOCK_SKEW_MS_MAX = 5 * 60_000
 """If a token's issue time differs from ours by more than this, one of the clocks must be wrong."""
 TOKEN_CHARS_MAX = 16 * 1024
 STATUSES = ("active", "grace", "suspended", "expired", "denied")
 _log = structlog.get_logger(__name__)
 
 
-class NoAnswer(Exception):
-    """The authority gave no valid answer, for the reason given. This does not mean that the license is refused."""
+class NoValidToken(Exception):
+    """Raised when the license authority gave no valid token. This does not mean that the license is refused."""
 
 
 # --- the tables of the configuration ----------------------------------------------------------------------------------
@@ -71,7 +71,7 @@ class RequestFields(Section, frozen=True):
     nonce: str = "nonce"  # Field that holds a random number.
 
 
-class Claims(Section, frozen=True):
+class ClaimNames(Section, frozen=True):
     """Names of the claims in a token. Times are seconds since 1970 UTC (RFC 7519 §2) or RFC 3339 text."""
 
     license_id: str = "license_id"  # Claim that holds the license's id.
@@ -85,7 +85,7 @@ class Claims(Section, frozen=True):
     max_nodes: str = "max_nodes"  # Claim that holds the licensed number of nodes.
 
 
-class Terms(System, frozen=True):
+class KachingSettings(SystemSettings, frozen=True):
     """KACHING, the license authority, and the details of its API."""
 
     url: str = ""
@@ -105,12 +105,12 @@ class Terms(System, frozen=True):
     reply_token: str = "token"
     """Field of the JSON response that holds the token; empty if the whole response is the token."""
     request: RequestFields = RequestFields()
-    claims: Claims = Claims()
+    claims: ClaimNames = ClaimNames()
     statuses: dict[str, str] = field(default_factory=dict)
     """Maps the authority's names for a license status to SWOOSH's, such as `REVOKED = "denied"`."""
 
     def faults(self) -> Iterator[str]:
-        if self == Terms():
+        if self == KachingSettings():
             return
         if not is_http_url(self.url):
             yield "kaching.url: expected http(s)://host[:port], without a password"
@@ -129,16 +129,17 @@ class Terms(System, frozen=True):
                 yield f"kaching.statuses: {word[:80]!r} must mean one of {', '.join(STATUSES)}"
 
     @property
-    def address(self) -> str:
-        """Where to ask for a token."""
+    def token_url(self) -> str:
+        """The URL at which the license token is requested."""
         return self.url.rstrip("/") + self.path.replace("{license_id}", quote(self.license_id, safe=""))
 
-    def notices(self) -> Iterator[str]:
+    def startup_warnings(self) -> Iterator[str]:
         if self.url.startswith("http:"):
             yield "kaching.url: the client secret is sent unencrypted; use https in production"
 
-    def providers(self, host: Host) -> Iterator[Provider]:
-        """The license comes from its authority if there is one, else from the file."""
+    def create_providers(self, host: ProviderContext) -> Iterator[Provider]:
+        """Yield the provider that asks the license authority, or the one that reads the license file if no URL is
+        set."""
         yield Kaching(self, host.node_id, host.outside, host.entropy) if self.url else LicenseFile(host.license)
 
 
@@ -146,152 +147,163 @@ class Terms(System, frozen=True):
 
 
 class Kaching:
-    """Asks for tokens and records what they say, while its node leads."""
+    """The provider that requests license tokens from KACHING and records their content as facts."""
 
     name = "kaching"
 
-    def __init__(self, terms: Terms, node_id: str, outside: Outside, entropy: Entropy) -> None:
-        self._terms, self._node_id, self._outside, self._entropy = terms, node_id, outside, entropy
-        self.trouble: str | None = None
+    def __init__(self, settings: KachingSettings, node_id: str, outside: Outside, entropy: Entropy) -> None:
+        self._settings, self._node_id, self._outside, self._entropy = settings, node_id, outside, entropy
+        self.problem: str | None = None
 
     async def run(self, leadership: Leadership) -> None:
-        """Ask whenever it is due, until cancelled."""
-        self.trouble = None  # an old problem from an earlier term may be gone
+        """Request a new token whenever the license is due for renewal, until cancelled."""
+        self.problem = None  # an old problem from an earlier term may be gone
         retry = Backoff(RETRY_SECONDS, RETRY_SECONDS_MAX)
         while True:
-            await self._until_due(leadership)
+            await self._wait_until_renewal(leadership)
             try:
-                await self._refresh(leadership)
-            except (Blocked, Unreachable, NoAnswer) as error:
-                self._complain(f"the authority gave no valid answer: {error}; {_what_holds(self._held(leadership))}")
-                asked_for = error.seconds if isinstance(error, Busy) else 0.0
-                pause = max(asked_for, self._jittered(retry.failed()))
+                await self._refresh_license(leadership)
+            except (Blocked, Unreachable, NoValidToken) as error:
+                current = _describe_recorded_license(self._get_recorded_license(leadership))
+                self._set_problem(f"the authority gave no valid answer: {error}; {current}")
+                retry_after = error.seconds if isinstance(error, Busy) else 0.0
+                pause = max(retry_after, self._apply_jitter(retry.failed()))
             else:
                 retry.succeeded()
-                pause = self._jittered(RETRY_SECONDS if self.trouble is None else AFTER_A_NO_SECONDS)
+                pause = self._apply_jitter(RETRY_SECONDS if self.problem is None else RETRY_AFTER_REFUSAL_SECONDS)
             await leadership.clock.sleep(pause)
 
-    async def _until_due(self, leadership: Leadership) -> None:
-        """Wait until the authority must be asked again, by the recorded fact. Look again and again: timers stand
-        still while the machine sleeps, its clock may be set, and the fact is void once the key that signed it is
-        revoked."""
-        share = self._jittered(2 / 3)
-        while (held := self._held(leadership)) is not None and held.body["status"] == "active":
-            due_ms = held.observed_at + share * (held.expires_at - held.observed_at)
+    async def _wait_until_renewal(self, leadership: Leadership) -> None:
+        """Wait until the recorded license fact is due for renewal.
+
+        This polls instead of sleeping once, because timers stand still while the machine is suspended, the clock may be
+        set, and the fact becomes invalid when the key that signed it is revoked.
+        """
+        share = self._apply_jitter(2 / 3)
+        while (recorded := self._get_recorded_license(leadership)) is not None and recorded.body["status"] == "active":
+            due_ms = recorded.observed_at + share * (recorded.expires_at - recorded.observed_at)
             if leadership.now_ms >= due_ms:
                 break
-            await leadership.clock.sleep(min((due_ms - leadership.now_ms) / 1000, LOOK_SECONDS))
+            await leadership.clock.sleep(min((due_ms - leadership.now_ms) / 1000, POLL_SECONDS))
 
-    async def _refresh(self, leadership: Leadership) -> None:
-        """Ask once, and record the answer if it is new.
+    async def _refresh_license(self, leadership: Leadership) -> None:
+        """Request one token from the authority, and record the license in it if that is new.
 
         Raises:
-            Blocked, Unreachable, NoAnswer: there was no valid answer, or it could not be recorded.
+            Blocked, Unreachable, NoValidToken: there was no valid token, or the license could not be recorded.
         """
         cluster_id, nonce = leadership.registry.cluster_id, self._entropy.token(NONCE_BYTES).hex()
-        asked = question(self._terms, cluster_id=cluster_id, node_id=self._node_id, nonce=nonce)
-        reply = await self._outside.request(asked)
-        said = answer(self._terms, reply, cluster_id=cluster_id, nonce=nonce, now_ms=leadership.now_ms)
-        await self._put_on_record(leadership, said)
-        if said.status == "active":
-            self._recover()
-        else:
-            self._complain(f"license {said.license_id} is {said.status}, the authority says")
-
-    async def _put_on_record(self, leadership: Leadership, said: facts.License) -> None:
-        held = self._held(leadership)
-        if said.status == "active":
-            if said.valid_until <= leadership.now_ms:
-                raise NoAnswer(f"its token ran out at {time_text(said.valid_until)}; is a clock wrong?")
-        elif held is None or (held.body["status"], held.body.get("grace_until", 0)) != (said.status, said.grace_until):
-            said = _ended(said, held, leadership.now_ms)
-        else:
-            return  # a refusal stands until the answer changes, so it is recorded once
-        body: dict[str, Any] = msgspec.to_builtins(said)
-        lives_ms = max(0, said.valid_until - leadership.now_ms)
-        (recorded,) = await leadership.submit(
-            [leadership.fact("license", leadership.registry.cluster_id, body, lives_ms=lives_ms)]
+        request = build_token_request(self._settings, cluster_id=cluster_id, node_id=self._node_id, nonce=nonce)
+        reply = await self._outside.request(request)
+        reported = parse_token_response(
+            self._settings, reply, cluster_id=cluster_id, nonce=nonce, now_ms=leadership.now_ms
         )
-        if not isinstance(recorded, FactAccepted):
-            raise NoAnswer(f"its answer could not be recorded: {recorded}"[:300])
+        await self._record_license(leadership, reported)
+        if reported.status == "active":
+            self._clear_problem()
+        else:
+            self._set_problem(f"license {reported.license_id} is {reported.status}, the authority says")
 
-    def _held(self, leadership: Leadership) -> Known | None:
-        """The recorded fact about this license. A fact about another license, from an earlier source, does not
-        count."""
-        held = leadership.registry.fact("license", leadership.registry.cluster_id)
-        return held if held is not None and held.body["license_id"] == self._terms.license_id else None
+    async def _record_license(self, leadership: Leadership, reported: facts.License) -> None:
+        recorded = self._get_recorded_license(leadership)
+        if reported.status == "active":
+            if reported.valid_until <= leadership.now_ms:
+                raise NoValidToken(f"its token ran out at {time_text(reported.valid_until)}; is a clock wrong?")
+        elif recorded is None or (recorded.body["status"], recorded.body.get("grace_until", 0)) != (
+            reported.status,
+            reported.grace_until,
+        ):
+            reported = _backdate_expiry(reported, recorded, leadership.now_ms)
+        else:
+            return  # a refusal stays in force until the authority changes it, so it is recorded once
+        body: dict[str, Any] = msgspec.to_builtins(reported)
+        lives_ms = max(0, reported.valid_until - leadership.now_ms)
+        (answer,) = await leadership.submit(
+            [leadership.sign_fact("license", leadership.registry.cluster_id, body, lives_ms=lives_ms)]
+        )
+        if not isinstance(answer, FactAccepted):
+            raise NoValidToken(f"its answer could not be recorded: {answer}"[:300])
 
-    def _jittered(self, length: float) -> float:
-        return length * (1 - JITTER * self._entropy.random())
+    def _get_recorded_license(self, leadership: Leadership) -> Known | None:
+        """Return the recorded fact about the configured license, or None. A fact about another license is ignored."""
+        recorded = leadership.registry.fact("license", leadership.registry.cluster_id)
+        return recorded if recorded is not None and recorded.body["license_id"] == self._settings.license_id else None
 
-    def _complain(self, trouble: str) -> None:
-        if self.trouble is None:  # log it once, not at every try
-            _log.warning("the license authority gives no license", reason=trouble)
-        self.trouble = trouble
+    def _apply_jitter(self, duration: float) -> float:
+        return duration * (1 - JITTER * self._entropy.random())
 
-    def _recover(self) -> None:
-        if self.trouble is not None:
+    def _set_problem(self, problem: str) -> None:
+        if self.problem is None:  # log it once, not at every try
+            _log.warning("the license authority gives no license", reason=problem)
+        self.problem = problem
+
+    def _clear_problem(self) -> None:
+        if self.problem is not None:
             _log.info("the license authority gives a license again")
-        self.trouble = None
+        self.problem = None
 
 
-def _ended(said: facts.License, held: Known | None, now_ms: int) -> facts.License:
-    """Set the end of a license that is not active to when it ended, even if the token itself is valid for longer."""
-    ended = now_ms if held is None else min(now_ms, held.body["valid_until"])
-    return msgspec.structs.replace(said, valid_until=min(said.valid_until, ended))
+def _backdate_expiry(reported: facts.License, recorded: Known | None, now_ms: int) -> facts.License:
+    """Return an inactive license with `valid_until` set to when it ended, even if its token is valid for longer."""
+    ended = now_ms if recorded is None else min(now_ms, recorded.body["valid_until"])
+    return msgspec.structs.replace(reported, valid_until=min(reported.valid_until, ended))
 
 
-def _what_holds(held: Known | None) -> str:
-    if held is None:
+def _describe_recorded_license(recorded: Known | None) -> str:
+    if recorded is None:
         return "no license is held"
-    if held.body["status"] != "active":
-        return f"the license remains {held.body['status']}"
-    return f"the license held is active until {time_text(held.body['valid_until'])}, then its grace period begins"
+    if recorded.body["status"] != "active":
+        return f"the license remains {recorded.body['status']}"
+    return f"the license held is active until {time_text(recorded.body['valid_until'])}, then its grace period begins"
 
 
 # --- requests and answers ---------------------------------------------------------------------------------------------
 
 
-def question(terms: Terms, *, cluster_id: str, node_id: str, nonce: str) -> Call:
-    """The request for a token."""
+def build_token_request(settings: KachingSettings, *, cluster_id: str, node_id: str, nonce: str) -> Call:
+    """Build the HTTP request that asks the license authority for a token."""
     values = {"cluster_id": cluster_id, "node_id": node_id, "nonce": nonce}
-    body = {name: values[field] for field, name in _named(terms.request)}
+    body = {name: values[field] for field, name in _list_configured_names(settings.request)}
     headers = {"Content-Type": "application/json"}
-    if terms.secret_header:
-        headers[terms.secret_header] = terms.secret_prefix + terms.secret
-    return Call("kaching", "POST", terms.address, msgspec.json.encode(body), headers, timeout=TIMEOUT_SECONDS)
+    if settings.secret_header:
+        headers[settings.secret_header] = settings.secret_prefix + settings.secret
+    return Call("kaching", "POST", settings.token_url, msgspec.json.encode(body), headers, timeout=TIMEOUT_SECONDS)
 
 
-def answer(terms: Terms, reply: Reply, *, cluster_id: str, nonce: str, now_ms: int) -> facts.License:
-    """What the authority says about the license. A signed refusal counts, whatever the HTTP status.
+def parse_token_response(
+    settings: KachingSettings, reply: Reply, *, cluster_id: str, nonce: str, now_ms: int
+) -> facts.License:
+    """Verify the token in the authority's response, and return the license that it describes.
+
+    A signed refusal is returned too, whatever the HTTP status is.
 
     Raises:
-        NoAnswer: its answer holds no valid token.
+        NoValidToken: the response holds no valid token.
     """
-    token = _token(terms, reply)
+    token = _extract_token(settings, reply)
     if len(token) > TOKEN_CHARS_MAX:
-        raise NoAnswer(f"its token has {len(token)} characters; up to {TOKEN_CHARS_MAX} are read")
-    said = _verified(terms, token)
-    claims = {field: said.get(name) for field, name in _named(terms.claims)}
-    expected = {"license_id": terms.license_id, "cluster_id": cluster_id, "nonce": nonce}
+        raise NoValidToken(f"its token has {len(token)} characters; up to {TOKEN_CHARS_MAX} are read")
+    payload = _verify_token(settings, token)
+    claims = {field: payload.get(name) for field, name in _list_configured_names(settings.claims)}
+    expected = {"license_id": settings.license_id, "cluster_id": cluster_id, "nonce": nonce}
     for member, value in expected.items():
         if claims.get(member, value) != value:
-            raise NoAnswer(f"its token is about another {member}: {str(claims[member])[:80]!r}")
-    if "issued_at" in claims and abs(_moment(claims["issued_at"], "issued_at") - now_ms) > CLOCKS_APART_MS:
-        raise NoAnswer(f"its token was issued at {claims['issued_at']}, far from now; is a clock wrong?")
-    return _license(terms, claims, token)
+            raise NoValidToken(f"its token is about another {member}: {str(claims[member])[:80]!r}")
+    if "issued_at" in claims and abs(_parse_time_ms(claims["issued_at"], "issued_at") - now_ms) > CLOCK_SKEW_MS_MAX:
+        raise NoValidToken(f"its token was issued at {claims['issued_at']}, far from now; is a clock wrong?")
+    return _build_license(settings, claims, token)
 
 
-def _license(terms: Terms, claims: Mapping[str, Any], token: str) -> facts.License:
-    status = terms.statuses.get(str(claims["status"]), claims["status"])
+def _build_license(settings: KachingSettings, claims: Mapping[str, Any], token: str) -> facts.License:
+    status = settings.statuses.get(str(claims["status"]), claims["status"])
     if status not in STATUSES:
-        raise NoAnswer(f"its token has an unknown status: {str(status)[:80]!r}; see kaching.statuses")
+        raise NoValidToken(f"its token has an unknown status: {str(status)[:80]!r}; see kaching.statuses")
     grace = claims.get("grace_until")
     body = {
-        "license_id": terms.license_id,
+        "license_id": settings.license_id,
         "status": status,
-        "valid_until": _moment(claims["valid_until"], "valid_until"),
-        "grace_until": 0 if grace is None else _moment(grace, "grace_until"),
+        "valid_until": _parse_time_ms(claims["valid_until"], "valid_until"),
+        "grace_until": 0 if grace is None else _parse_time_ms(grace, "grace_until"),
         "features": claims.get("features") or [],
         "max_nodes": claims.get("max_nodes"),
         "token_fingerprint": digest_bytes(token.encode()).hex(),
@@ -300,41 +312,41 @@ def _license(terms: Terms, claims: Mapping[str, Any], token: str) -> facts.Licen
         canonical.check(body, "token")
         return msgspec.convert(body, facts.License)
     except (msgspec.ValidationError, Malformed) as error:
-        raise NoAnswer(f"its token cannot be read: {error}"[:300]) from None
+        raise NoValidToken(f"its token cannot be read: {error}"[:300]) from None
 
 
 # --- the token --------------------------------------------------------------------------------------------------------
 
 
-def _token(terms: Terms, reply: Reply) -> str:
+def _extract_token(settings: KachingSettings, reply: Reply) -> str:
     try:
-        if not terms.reply_token:
+        if not settings.reply_token:
             return reply.body.decode("ascii").strip()
-        return msgspec.convert(msgspec.json.decode(reply.body, type=dict[str, Any]).get(terms.reply_token), str)
+        return msgspec.convert(msgspec.json.decode(reply.body, type=dict[str, Any]).get(settings.reply_token), str)
     except UNREADABLE:
-        raise NoAnswer(f"status {reply.status} without a token, which is not a signed refusal") from None
+        raise NoValidToken(f"status {reply.status} without a token, which is not a signed refusal") from None
 
 
-def _verified(terms: Terms, token: str) -> dict[str, Any]:
-    """The claims of a token, if the authority signed it."""
+def _verify_token(settings: KachingSettings, token: str) -> dict[str, Any]:
+    """Verify that the license authority signed a token, and return the token's claims."""
     signed, _, signature = token.rpartition(".")
     header, _, payload = signed.partition(".")
-    if not token.isascii() or not signing.verify(bytes.fromhex(terms.public_key), signed.encode(), signature):
-        raise NoAnswer("its token is not signed by the authority's key; see kaching.public_key")
-    if _part(header).get("alg") not in ("EdDSA", "Ed25519"):
-        raise NoAnswer("its token names another algorithm than EdDSA")
-    return _part(payload)
+    if not token.isascii() or not signing.verify(bytes.fromhex(settings.public_key), signed.encode(), signature):
+        raise NoValidToken("its token is not signed by the authority's key; see kaching.public_key")
+    if _decode_segment(header).get("alg") not in ("EdDSA", "Ed25519"):
+        raise NoValidToken("its token names another algorithm than EdDSA")
+    return _decode_segment(payload)
 
 
-def _part(text: str) -> dict[str, Any]:
+def _decode_segment(text: str) -> dict[str, Any]:
     try:
         return msgspec.json.decode(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)), type=dict[str, Any])
     except (ValueError, *UNREADABLE):
-        raise NoAnswer("its token is not in JWS compact form") from None
+        raise NoValidToken("its token is not in JWS compact form") from None
 
 
-def _moment(value: Any, name: str) -> int:
-    """Milliseconds since 1970."""
+def _parse_time_ms(value: Any, name: str) -> int:
+    """Convert a claim with seconds since 1970 or an RFC 3339 time to milliseconds since 1970."""
     try:
         if isinstance(value, str) and (moment := datetime.fromisoformat(value)).tzinfo:
             value = moment.timestamp()
@@ -342,9 +354,9 @@ def _moment(value: Any, name: str) -> int:
             return max(0, min(round(value * 1000), limits.HLC_MS_MAX))
     except (ValueError, OverflowError):
         pass
-    raise NoAnswer(f"the {name} of its token is not a time: {str(value)[:80]!r}")
+    raise NoValidToken(f"the {name} of its token is not a time: {str(value)[:80]!r}")
 
 
-def _named(names: RequestFields | Claims) -> list[tuple[str, str]]:
-    """(our name, the authority's name) for each member that the authority has."""
+def _list_configured_names(names: RequestFields | ClaimNames) -> list[tuple[str, str]]:
+    """Return pairs of SWOOSH's name and the authority's name for each field. Skip fields whose name is empty."""
     return [(field, name) for field, name in msgspec.structs.asdict(names).items() if name]

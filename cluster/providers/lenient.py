@@ -1,8 +1,8 @@
 """Lenient reading of bodies from WHOOSH's callers: any JSON object is accepted, and unknown fields are ignored.
 
-No text reaches the log as it was sent. It is brought into the form that signed proposals must have: NFC, no control
-characters. It is never cut: what does not fit is refused. Other values are dropped or kept only as a hash. A value of
-the wrong type counts as missing, because different releases of callers send different fields.
+No text reaches the log as it was sent. It is first normalised as signed proposals require: NFC, without control
+characters. It is never truncated: a text that is too long is refused. Other values are dropped or kept only as a hash.
+A value of the wrong type counts as missing, because different releases of callers send different fields.
 """
 
 from __future__ import annotations
@@ -28,16 +28,16 @@ DEPTH_MAX = 32
 TAG_DIGITS = 8
 _NUMBER = re.compile(r"[0-9]+(\.[0-9]+)?")
 _SECONDS_MIN = 100_000_000
-"""Smaller numbers, up to the year 1973, are no times."""
+"""Smaller numbers would be times before 1974, and are taken for durations."""
 _SECONDS_MAX = 100_000_000_000
 """Larger numbers are milliseconds."""
 
 
 def parse(body: bytes) -> dict[str, Any]:
-    """Parse the object in a body. Floats, repeated fields and unknown fields are allowed.
+    """Parse a request body as a JSON object. Floats, repeated fields and unknown fields are allowed.
 
     Raises:
-        Malformed: not a JSON object, or nested deeper than 32.
+        Malformed: the body is not a JSON object, or is nested deeper than 32 levels.
     """
     try:
         document = json.loads(body)
@@ -47,12 +47,12 @@ def parse(body: bytes) -> dict[str, Any]:
         raise Malformed(f"the body cannot be read: {str(error)[:120]}") from None
     if not isinstance(document, dict):
         raise Malformed(f"a JSON object is needed, got {type(document).__name__}")
-    if _depth(document) > DEPTH_MAX:
+    if _nesting_depth(document) > DEPTH_MAX:
         raise Malformed(f"the body is nested deeper than {DEPTH_MAX}", Code.TOO_LARGE)
     return document
 
 
-def _depth(document: object) -> int:
+def _nesting_depth(document: object) -> int:
     depth, level = 0, [document]
     while level:
         depth += 1
@@ -63,83 +63,88 @@ def _depth(document: object) -> int:
     return depth
 
 
-def text(document: Mapping[str, Any], *names: str, longest: int | None = None) -> str:
-    """The first of the named fields that holds text, cleaned; empty if none does. Numbers count as text.
+def get_text(document: Mapping[str, Any], *names: str, max_chars: int | None = None) -> str:
+    """Return the cleaned text of the first named field that has any, or an empty string. Numbers count as text.
 
     Raises:
-        Malformed: the text has more than ``longest`` characters.
+        Malformed: the text has more than ``max_chars`` characters.
     """
     for name in names:
         value = document.get(name)
         if isinstance(value, int | float) and not isinstance(value, bool):
             value = str(value)
-        if isinstance(value, str) and (found := _bounded(name, clean(value), longest)):
-            return found
+        if isinstance(value, str) and (cleaned := _check_length(name, clean(value), max_chars)):
+            return cleaned
     return ""
 
 
-def _bounded(name: str, value: str, longest: int | None) -> str:
-    if longest is not None and len(value) > longest:
-        raise Malformed(f"{name}: a text has {len(value)} characters; at most {longest} can be kept")
+def _check_length(name: str, value: str, max_chars: int | None) -> str:
+    if max_chars is not None and len(value) > max_chars:
+        raise Malformed(f"{name}: a text has {len(value)} characters; at most {max_chars} can be kept")
     return value
 
 
-def texts(
-    document: Mapping[str, Any], *names: str, most: int | None = None, longest: int | None = None
+def get_text_list(
+    document: Mapping[str, Any], *names: str, max_count: int | None = None, max_chars: int | None = None
 ) -> tuple[str, ...]:
-    """The texts in the first of the named fields that has some: a list, or one text with commas or line ends.
+    """Return the distinct cleaned texts in the first named field that holds a list or a string.
+
+    A string is split at commas and line ends.
 
     Raises:
-        Malformed: there are more than ``most``, or one has more than ``longest`` characters.
+        Malformed: there are more than ``max_count`` texts, or one has more than ``max_chars`` characters.
     """
     name = next((name for name in names if isinstance(document.get(name), list | str)), "")
-    found = document.get(name, [])
-    parts = found.replace("\n", ",").split(",") if isinstance(found, str) else found
-    cleaned = (_bounded(name, clean(each), longest) for each in parts if isinstance(each, str))
-    every = tuple(dict.fromkeys(each for each in cleaned if each))
-    if most is not None and len(every) > most:
-        raise Malformed(f"{name}: {len(every)} are listed; at most {most} can be kept")
-    return every
+    value = document.get(name, [])
+    parts = value.replace("\n", ",").split(",") if isinstance(value, str) else value
+    cleaned = (_check_length(name, clean(each), max_chars) for each in parts if isinstance(each, str))
+    distinct = tuple(dict.fromkeys(each for each in cleaned if each))
+    if max_count is not None and len(distinct) > max_count:
+        raise Malformed(f"{name}: {len(distinct)} are listed; at most {max_count} can be kept")
+    return distinct
 
 
-def objects(document: Mapping[str, Any], *names: str) -> list[dict[str, Any]]:
-    """The objects in the first of the named fields that is a list, or is one object."""
-    found = next((value for name in names if isinstance(value := document.get(name), list | dict)), [])
-    return [each for each in ([found] if isinstance(found, dict) else found) if isinstance(each, dict)]
+def get_object_list(document: Mapping[str, Any], *names: str) -> list[dict[str, Any]]:
+    """Return the JSON objects in the first named field that holds a list or a single object."""
+    field_value = next((value for name in names if isinstance(value := document.get(name), list | dict)), [])
+    return [
+        each for each in ([field_value] if isinstance(field_value, dict) else field_value) if isinstance(each, dict)
+    ]
 
 
-def is_no(document: Mapping[str, Any], name: str) -> bool:
-    """Whether a field says no: false, or a text that means it."""
+def is_false(document: Mapping[str, Any], name: str) -> bool:
+    """Return whether a field is false, or one of the texts "false", "no" and "0"."""
     value = document.get(name)
     return value is False or (isinstance(value, str) and value.strip().lower() in ("false", "no", "0"))
 
 
-def member(document: Mapping[str, Any], name: str) -> dict[str, Any]:
-    """The object in a field; an empty one if the field holds none."""
-    found = document.get(name)
-    return found if isinstance(found, dict) else {}
+def get_object(document: Mapping[str, Any], name: str) -> dict[str, Any]:
+    """Return the JSON object in a field, or an empty one if the field holds something else or is missing."""
+    value = document.get(name)
+    return value if isinstance(value, dict) else {}
 
 
-def moment_ms(document: Mapping[str, Any], name: str) -> int:
-    """The time in a field, in milliseconds since 1970; 0 if the field is empty or has Go's zero time. Without an
-    offset, it is UTC.
+def get_time_ms(document: Mapping[str, Any], name: str) -> int:
+    """Return the time in a field, in milliseconds since 1970.
+
+    Return 0 if the field is empty or has Go's zero time. A time without an offset is taken as UTC.
 
     Raises:
-        Malformed: it has another form than RFC 3339, RFC 9110 or a number of seconds or milliseconds.
+        Malformed: the value is not in the form of RFC 3339 or RFC 9110, or a number of seconds or milliseconds.
     """
-    value = text(document, name)
+    value = get_text(document, name)
     if not value:
         return 0
     try:
-        found = _moment(value)
-        found = found if found.tzinfo is not None else found.replace(tzinfo=UTC)
-        return min(max(0, int(found.timestamp() * 1000)), limits.HLC_MS_MAX)
+        moment = _parse_time(value)
+        moment = moment if moment.tzinfo is not None else moment.replace(tzinfo=UTC)
+        return min(max(0, int(moment.timestamp() * 1000)), limits.HLC_MS_MAX)
     except (ValueError, OverflowError, OSError, TypeError):
         raise Malformed(f"{name}: expected a time such as 2026-01-31T12:00:00Z, got {value[:80]!r}") from None
 
 
-def _moment(value: str) -> datetime:
-    """Raises ValueError for what is no time, such as a duration or an unknown time zone."""
+def _parse_time(value: str) -> datetime:
+    """Parse a time in any of the supported forms. Raise ValueError for a duration or an unknown time zone."""
     if _NUMBER.fullmatch(value) and len(value) != len("20260131"):
         number = float(value)
         if number < _SECONDS_MIN:
@@ -148,25 +153,26 @@ def _moment(value: str) -> datetime:
     try:
         return datetime.fromisoformat(value)
     except ValueError:
-        found = parsedate_to_datetime(value)
-    if found.tzinfo is None and value[-1].isalpha():
+        moment = parsedate_to_datetime(value)
+    if moment.tzinfo is None and value[-1].isalpha():
         raise ValueError("an unknown time zone")
-    return found
+    return moment
 
 
 def is_name(value: str) -> bool:
-    """Whether a text is valid as the name of a role, a task or an agent."""
+    """Return whether a text is valid as the name of a role, a task or an agent."""
     return 0 < len(value) <= limits.NAME_CHARS_MAX and is_printable(value)
 
 
-def project_id(value: str) -> str:
-    """The project id for a council id, a repository or a name. If characters had to be replaced, a hash of the name is
-    appended, so that two names never lead to the same project.
+def derive_project_id(value: str) -> str:
+    """Derive a valid project id from a council id, a repository or a name.
+
+    If characters had to be replaced, a hash of the name is appended, so that two names never lead to the same project.
 
     Raises:
         Malformed: the text is empty.
     """
-    value = bare(unicodedata.normalize("NFC", value))
+    value = strip_joiners(unicodedata.normalize("NFC", value))
     plain = value.strip().lower()
     try:
         if plain == value.strip() and plain != proposal.CLUSTER:
@@ -181,13 +187,16 @@ def project_id(value: str) -> str:
     return proposal.project_id(f"{head}-{tag}")
 
 
-def bare(value: str) -> str:
-    """A name without joiners: ids are older than the rule that texts keep them."""
+def strip_joiners(value: str) -> str:
+    """Remove zero-width joiners from a name. Texts keep them, but ids have always been derived without them."""
     return value.translate(dict.fromkeys(map(ord, JOINERS)))
 
 
 def artifact_hash(reference: str) -> str:
-    """The hash under which a submitted artifact is stored: the given one, or else the hash of its reference."""
+    """Return the hash under which a submitted artifact is stored.
+
+    That is the reference itself if it is a hash, and otherwise the hash of the reference.
+    """
     try:
         return normalise(reference, "artifact")
     except Malformed:

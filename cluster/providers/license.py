@@ -1,8 +1,8 @@
 """The built-in license provider: it reads a license file instead of asking an authority.
 
 ``license.json`` holds one license fact, signed by a provider identity. This provider checks that signature, records the
-license as a fact under the node's own key, and renews it at two thirds of its life, so that a cluster that slept for a
-week still gets a fresh fact. A missing file, or one for another cluster, gives no fact.
+license as a fact under the node's own key, and renews it at two thirds of its lifetime, so that a cluster that was
+stopped for a week still gets a fresh fact. A missing file, or one for another cluster, gives no fact.
 
 The file's signature shows who granted the license; the node's signature shows which node read it, and when. If the
 signer of the file is revoked, no new facts are made, and the last one expires within the hour.
@@ -14,7 +14,7 @@ from pathlib import Path
 
 import structlog
 
-from cluster.providers.provider import Leadership, fact_refused
+from cluster.providers.provider import Leadership, describe_fact_refusal
 from cluster.security.renewal import DAY_SECONDS, WARNING_DAYS
 from swoosh import facts, principal, signing
 from swoosh import text as text_file
@@ -23,7 +23,7 @@ from swoosh.errors import Malformed
 from swoosh.facts import Fact
 from swoosh.proposal import to_sent
 
-LOOK_SECONDS = 2.0
+POLL_SECONDS = 2.0
 LIFE_MS = 3_600_000
 ROLES = frozenset({"provider:license", "provider:*"})
 """An identity with one of these may sign a license."""
@@ -31,50 +31,50 @@ _log = structlog.get_logger(__name__)
 
 
 class LicenseFile:
-    """Reads one file and keeps the license fact fresh, while its node leads."""
+    """The provider that reads the license file and keeps the license fact fresh."""
 
     name = "license"
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        self.trouble: str | None = None
+        self.problem: str | None = None
 
     async def run(self, leadership: Leadership) -> None:
-        """Check the file and the fact, until cancelled."""
+        """Read the license file regularly and renew the license fact, until cancelled."""
         while True:
             try:
-                self.trouble = await self._renew(leadership)
+                self.problem = await self._renew_fact(leadership)
             except (OSError, Malformed) as error:
-                if str(error) != self.trouble:  # log it once, not every two seconds
+                if str(error) != self.problem:  # log it once, not every two seconds
                     _log.warning("license file gives no fact", path=str(self._path), reason=str(error))
-                self.trouble = str(error)
-            await leadership.clock.sleep(LOOK_SECONDS)
+                self.problem = str(error)
+            await leadership.clock.sleep(POLL_SECONDS)
 
-    async def _renew(self, leadership: Leadership) -> str | None:
-        """Keep the fact fresh. Returns a warning if the license ends soon, like a certificate's.
+    async def _renew_fact(self, leadership: Leadership) -> str | None:
+        """Read the license file and renew the fact if that is due. Return a warning if the license ends soon.
 
         Raises:
-            OSError, Malformed: the file gives no fact.
+            OSError, Malformed: the file has no usable license, or the fact cannot be recorded.
         """
-        fact = self._read(leadership)
+        fact = self._read_license(leadership)
         left_ms = fact.expires_at - leadership.now_ms
         if left_ms <= 0:
             raise Malformed("the license ran out")
-        held = leadership.registry.fact("license", fact.subject)
-        if held is not None and (status := held.body["status"]) != "active":
+        recorded = leadership.registry.fact("license", fact.subject)
+        if recorded is not None and (status := recorded.body["status"]) != "active":
             raise Malformed(f"the license authority said {status}, and only it can change that: name it in [kaching]")
         answer = await leadership.observe("license", fact.subject, fact.body, lives_ms=min(LIFE_MS, left_ms))
-        if (trouble := fact_refused("license", answer)) is not None:
-            raise Malformed(trouble)
+        if (problem := describe_fact_refusal("license", answer)) is not None:
+            raise Malformed(problem)
         days = left_ms // (DAY_SECONDS * 1000)
         return f"the license ends in {days} days: swoosh license new" if days <= WARNING_DAYS else None
 
-    def _read(self, leadership: Leadership) -> Fact:
-        """Read and check the file.
+    def _read_license(self, leadership: Leadership) -> Fact:
+        """Read the license file, verify its signature, and return the fact in it.
 
         Raises:
             OSError: the file cannot be read.
-            Malformed: it is not a license fact for this cluster, signed by a provider of licenses.
+            Malformed: the file is not a license fact for this cluster, signed by a provider of licenses.
         """
         registry = leadership.registry
         try:

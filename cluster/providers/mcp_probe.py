@@ -5,9 +5,9 @@ request is independent, beginning with `server/discover`. If the answer shows th
 revision, it uses the older handshake: `initialize`, a session if the server gives one, and its end. No answer, an
 overload or a missing token say nothing about the generation.
 
-Nothing is kept between checks, so a replaced server is seen as it is now. A server's answers are limited in size and
-may be malformed. The result is a `ServerInfo`, or a reason in our own words, since the server's words might repeat the
-token that was sent.
+Nothing is kept between checks, so a replaced server is seen as it is now. A server's responses are limited in size and
+may be malformed. The result is a `ServerInfo`, or an error that does not quote the server, because the server's text
+might repeat the token that was sent.
 """
 
 from __future__ import annotations
@@ -41,13 +41,16 @@ _META = {
 _SERVER_INFO = "io.modelcontextprotocol/serverInfo"
 _MODERN_ERRORS = (-32020, -32021, -32022)
 """Header mismatch, missing capability, unsupported version: only a server with a modern revision answers so."""
-_NOT_ABOUT_THE_ERA = (401, 403, 408, 429)
-_HASHED = ("name", "description", "inputSchema", "outputSchema")
+_STATUSES_OF_ANY_REVISION = (401, 403, 408, 429)
+_HASHED_FIELDS = ("name", "description", "inputSchema", "outputSchema")
 
 
 class ToolServer(NamedTuple):
-    """Where a server is and how to ask it: `token` is a bearer token or empty, `interval` the seconds between two
-    checks, `timeout` the seconds that one check may take."""
+    """The address of an MCP server and the settings for probing it.
+
+    `token` is a bearer token or empty. `interval` is the seconds between two probes, and `timeout` the seconds that one
+    probe may take.
+    """
 
     name: str
     url: str
@@ -57,7 +60,7 @@ class ToolServer(NamedTuple):
 
 
 class ServerInfo(NamedTuple):
-    """A server's description of itself."""
+    """The name and versions that an MCP server reports, and the hash of the tools that it lists."""
 
     name: str
     version: str
@@ -65,48 +68,48 @@ class ServerInfo(NamedTuple):
     tools_hash: str
 
 
-class Unusable(Exception):
-    """The server answered, but not as a tool server does. The text says what was wrong."""
+class McpProtocolError(Exception):
+    """Raised when a server responds, but not as MCP requires. The message says what was wrong."""
 
 
 async def probe(server: ToolServer, outside: Outside, clock: Clock) -> ServerInfo:
-    """Check the server once.
+    """Ask an MCP server for its name, its version and its tools.
 
     Raises:
         Blocked: nothing may be sent to this server now.
-        Unreachable: it did not answer.
-        Unusable: it answered, but not as a tool server does.
+        Unreachable: the server did not respond.
+        McpProtocolError: the server responded, but not as MCP requires.
     """
     deadline = clock.monotonic() + server.timeout
-    modern = _Modern(server, outside, clock, deadline)
+    modern = _StatelessClient(server, outside, clock, deadline)
     identity = await modern.discover()
     if identity is not None:
-        return identity._replace(tools_hash=await modern.tools_hash())
-    legacy = _Legacy(server, outside, clock, deadline)
+        return identity._replace(tools_hash=await modern.fetch_tools_hash())
+    legacy = _HandshakeClient(server, outside, clock, deadline)
     try:
         identity = await legacy.initialize()
-        seen = identity._replace(tools_hash=await legacy.tools_hash())
-    except (Blocked, Unreachable, Unusable):
+        server_info = identity._replace(tools_hash=await legacy.fetch_tools_hash())
+    except (Blocked, Unreachable, McpProtocolError):
         await legacy.close()
         raise
     await legacy.close()
-    return seen
+    return server_info
 
 
 def tools_hash(tools: list[dict[str, Any]]) -> str:
-    """The hash of a list of tools: name, description and schemas of each, in the order of their names.
+    """Return a hash over the name, description and schemas of each tool, in the order of the tools' names.
 
-    Numbers in schemas are integers, or the text in which they were sent: see `_parsed`.
+    Numbers in schemas must be integers, or the text in which they were sent: see `_parse_json`.
     """
-    listed = [{member: tool.get(member) for member in _HASHED} for tool in tools]
+    listed = [{member: tool.get(member) for member in _HASHED_FIELDS} for tool in tools]
     return digest("tools", sorted(listed, key=lambda tool: (tool["name"], canonical.encode(tool))))
 
 
 # --- the two generations of the protocol ------------------------------------------------------------------------------
 
 
-class _Answer(NamedTuple):
-    """The answer to a request: a result or an error, or neither if it was not JSON-RPC."""
+class _RpcResponse(NamedTuple):
+    """The response to a JSON-RPC request. It has a result or an error, or neither if it was not JSON-RPC."""
 
     status: int
     headers: Mapping[str, str]
@@ -114,8 +117,8 @@ class _Answer(NamedTuple):
     error: dict[str, Any] | None = None
 
     @property
-    def fault(self) -> str:
-        """A description of an answer that has no result."""
+    def failure_reason(self) -> str:
+        """A description of what went wrong, for a response that has no result."""
         if self.status in (401, 403):
             return f"HTTP {self.status}: its token is missing or not accepted"
         if self.error is not None:
@@ -123,108 +126,108 @@ class _Answer(NamedTuple):
         return f"HTTP {self.status} without a JSON-RPC answer"
 
 
-class _Conversation:
-    """Requests to one server under one deadline. Each generation of the protocol adds its own headers and params."""
+class _McpClient:
+    """Sends requests to one MCP server under one deadline. Subclasses add what their protocol revision requires."""
 
     def __init__(self, server: ToolServer, outside: Outside, clock: Clock, deadline: float) -> None:
         self._server, self._outside, self._clock, self._deadline = server, outside, clock, deadline
-        self._asked = self._heard = 0
+        self._request_id = self._received_bytes = 0
         self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
         if server.token:
             self.headers["Authorization"] = f"Bearer {server.token}"
 
-    def envelope(self, method: str, params: dict[str, Any]) -> tuple[dict[str, str], dict[str, Any]]:
-        """Headers and params for this generation of the protocol."""
+    def prepare_request(self, method: str, params: dict[str, Any]) -> tuple[dict[str, str], dict[str, Any]]:
+        """Return the headers and params of a request, as this revision of the protocol requires them."""
         return self.headers, params
 
-    async def ask(self, method: str, params: dict[str, Any]) -> _Answer:
-        self._asked += 1
-        headers, dressed = self.envelope(method, params)
-        message = {"jsonrpc": "2.0", "id": self._asked, "method": method, "params": dressed}
-        reply = await self.post(message, headers, complete=partial(_answers, self._asked))
-        for text in _messages(reply):
-            said = _parsed(text)
-            if not isinstance(said, dict) or said.get("jsonrpc") != "2.0":
+    async def call_method(self, method: str, params: dict[str, Any]) -> _RpcResponse:
+        self._request_id += 1
+        headers, full_params = self.prepare_request(method, params)
+        message = {"jsonrpc": "2.0", "id": self._request_id, "method": method, "params": full_params}
+        reply = await self.post(message, headers, complete=partial(_contains_response, self._request_id))
+        for text in _split_messages(reply):
+            response = _parse_json(text)
+            if not isinstance(response, dict) or response.get("jsonrpc") != "2.0":
                 continue
-            result, error = said.get("result"), said.get("error")
-            if said.get("id") == self._asked and isinstance(result, dict):
-                return _Answer(reply.status, reply.headers, result=result)
+            result, error = response.get("result"), response.get("error")
+            if response.get("id") == self._request_id and isinstance(result, dict):
+                return _RpcResponse(reply.status, reply.headers, result=result)
             if isinstance(error, dict) and type(error.get("code")) is int:  # whatever its id
-                return _Answer(reply.status, reply.headers, error=error)
-        return _Answer(reply.status, reply.headers)
+                return _RpcResponse(reply.status, reply.headers, error=error)
+        return _RpcResponse(reply.status, reply.headers)
 
     async def post(
         self, message: dict[str, Any], headers: Mapping[str, str], *, complete: Callable[[Reply], bool] | None = None
     ) -> Reply:
         left = self._deadline - self._clock.monotonic()
         if left <= 0:
-            raise Unusable(f"its answers took more than {self._server.timeout:g} s")
+            raise McpProtocolError(f"its answers took more than {self._server.timeout:g} s")
         body = json.dumps(message).encode()
         reply = await self._outside.request(
             Call("mcp", "POST", self._server.url, body=body, headers=dict(headers), timeout=left, complete=complete)
         )
-        self._heard += len(reply.body)
-        if self._heard > BYTES_MAX:
-            raise Unusable(f"its answers are longer than {BYTES_MAX} bytes")
+        self._received_bytes += len(reply.body)
+        if self._received_bytes > BYTES_MAX:
+            raise McpProtocolError(f"its answers are longer than {BYTES_MAX} bytes")
         return reply
 
-    async def tools_hash(self) -> str:
-        """The hash of all listed tools, from all pages."""
+    async def fetch_tools_hash(self) -> str:
+        """Fetch all pages of the server's list of tools, and return the hash of the list."""
         tools: list[dict[str, Any]] = []
         cursor: dict[str, Any] = {}
         for _ in range(PAGES_MAX):
-            answer = await self.ask("tools/list", cursor)
+            answer = await self.call_method("tools/list", cursor)
             if answer.result is None:
-                raise Unusable(f"tools/list: {answer.fault}")
-            page, following = answer.result.get("tools"), answer.result.get("nextCursor")
+                raise McpProtocolError(f"tools/list: {answer.failure_reason}")
+            page, next_cursor = answer.result.get("tools"), answer.result.get("nextCursor")
             if not isinstance(page, list) or not all(map(_is_tool, page)):
-                raise Unusable("tools/list: its answer is not a list of tools with names")
+                raise McpProtocolError("tools/list: its answer is not a list of tools with names")
             tools += page
-            if not isinstance(following, str):  # an empty string is a valid cursor
-                return _hashed(tools)
-            cursor = {"cursor": following}
-        raise Unusable(f"tools/list: it has more than {PAGES_MAX} pages")
+            if not isinstance(next_cursor, str):  # an empty string is a valid cursor
+                return _hash_received_tools(tools)
+            cursor = {"cursor": next_cursor}
+        raise McpProtocolError(f"tools/list: it has more than {PAGES_MAX} pages")
 
 
-class _Modern(_Conversation):
-    """2026-07-28: each request describes itself, in headers and in its own metadata."""
+class _StatelessClient(_McpClient):
+    """The client for MCP revision 2026-07-28, in which each request carries its own version and metadata."""
 
-    def envelope(self, method: str, params: dict[str, Any]) -> tuple[dict[str, str], dict[str, Any]]:
+    def prepare_request(self, method: str, params: dict[str, Any]) -> tuple[dict[str, str], dict[str, Any]]:
         return {**self.headers, "MCP-Protocol-Version": MODERN, "Mcp-Method": method}, {**params, "_meta": _META}
 
     async def discover(self) -> ServerInfo | None:
-        """The server's description; None if the answer shows that it speaks an older revision."""
-        answer = await self.ask("server/discover", {})
+        """Fetch the server's name and version. Return None if the server speaks only an older revision."""
+        answer = await self.call_method("server/discover", {})
         if answer.result is None:
-            if _is_of_older_era(answer):
+            if _indicates_older_revision(answer):
                 return None
-            raise Unusable(f"server/discover: {answer.fault}")
+            raise McpProtocolError(f"server/discover: {answer.failure_reason}")
         versions, meta = answer.result.get("supportedVersions"), answer.result.get("_meta")
         if not isinstance(versions, list) or MODERN not in versions:
             return None
-        return _server_info(meta.get(_SERVER_INFO) if isinstance(meta, dict) else None, MODERN)
+        return _parse_server_info(meta.get(_SERVER_INFO) if isinstance(meta, dict) else None, MODERN)
 
 
-class _Legacy(_Conversation):
-    """2025-11-25 and earlier: a handshake, and a session if the server gives one."""
+class _HandshakeClient(_McpClient):
+    """The client for MCP revisions up to 2025-11-25, which start with a handshake and may use a session."""
 
     async def initialize(self) -> ServerInfo:
-        """Do the handshake."""
+        """Perform the MCP handshake, and return the server's name and versions."""
         hello = {"protocolVersion": LEGACY[0], "capabilities": {}, "clientInfo": _CLIENT}
-        answer = await self.ask("initialize", hello)
+        answer = await self.call_method("initialize", hello)
         if answer.result is None:
-            raise Unusable(f"initialize: {answer.fault}")
+            raise McpProtocolError(f"initialize: {answer.failure_reason}")
         if session := answer.headers.get("mcp-session-id"):
             self.headers["Mcp-Session-Id"] = session
         version = answer.result.get("protocolVersion")
         if version not in LEGACY:
-            raise Unusable("initialize: it answers with a revision of the protocol that has no handshake")
+            raise McpProtocolError("initialize: it answers with a revision of the protocol that has no handshake")
         self.headers["MCP-Protocol-Version"] = version
-        seen = _server_info(answer.result.get("serverInfo"), version)
+        server_info = _parse_server_info(answer.result.get("serverInfo"), version)
         reply = await self.post({"jsonrpc": "2.0", "method": "notifications/initialized"}, self.headers)
         if reply.status >= 300:
-            raise Unusable(f"notifications/initialized: HTTP {reply.status}")
-        return seen
+            raise McpProtocolError(f"notifications/initialized: HTTP {reply.status}")
+        return server_info
 
     async def close(self) -> None:
         """End the session, if there is one. The server may refuse that."""
@@ -235,13 +238,13 @@ class _Legacy(_Conversation):
             await self._outside.request(call)
 
 
-def _is_of_older_era(answer: _Answer) -> bool:
-    """Whether this answer to a modern request comes from a server that speaks only older revisions.
+def _indicates_older_revision(answer: _RpcResponse) -> bool:
+    """Return whether a response to `server/discover` shows that the server speaks only older revisions of MCP.
 
     The specification (2026-07-28, Streamable HTTP, Backward Compatibility) names a 4xx whose body is not a modern
     error. Any other JSON-RPC error counts too, and a modern error that offers a revision with a handshake.
     """
-    if answer.status in _NOT_ABOUT_THE_ERA or answer.status >= 500:
+    if answer.status in _STATUSES_OF_ANY_REVISION or answer.status >= 500:
         return False
     if answer.error is None:
         return answer.status >= 400
@@ -255,8 +258,8 @@ def _is_of_older_era(answer: _Answer) -> bool:
 # --- reading answers --------------------------------------------------------------------------------------------------
 
 
-def _messages(reply: Reply) -> Iterator[bytes]:
-    """The parts of a reply that may be JSON: its body, or the data of each event in a stream (WHATWG HTML §9.2)."""
+def _split_messages(reply: Reply) -> Iterator[bytes]:
+    """Yield the JSON texts in a response: its body, or the data of each event in a stream (WHATWG HTML §9.2)."""
     kind = reply.headers.get("content-type", "").partition(";")[0].strip().lower()
     if kind == "application/json":
         yield reply.body
@@ -271,24 +274,26 @@ def _messages(reply: Reply) -> Iterator[bytes]:
                 data = []
 
 
-def _answers(number: int, reply: Reply) -> bool:
-    """Whether an event stream already holds the answer to a request. Its server may keep the stream open."""
+def _contains_response(request_id: int, reply: Reply) -> bool:
+    """Return whether an event stream already holds the response to a request. The server may keep the stream open."""
     if not reply.body.endswith((b"\n\n", b"\r\n\r\n", b"\r\r")):
         return False
-    found = map(_parsed, _messages(reply))
-    return any(isinstance(said, dict) and said.get("id") == number and "method" not in said for said in found)
+    messages = map(_parse_json, _split_messages(reply))
+    return any(
+        isinstance(response, dict) and response.get("id") == request_id and "method" not in response
+        for response in messages
+    )
 
 
-def _parsed(text: bytes) -> Any:
-    """Parse JSON; None if it is invalid. A number that canonical JSON cannot hold becomes the text in which it was
-    sent."""
+def _parse_json(text: bytes) -> Any:
+    """Parse JSON, or return None if it is invalid. Numbers that canonical JSON cannot hold are kept as text."""
     try:
-        return json.loads(text, parse_float=str, parse_int=_integer, parse_constant=str)
+        return json.loads(text, parse_float=str, parse_int=_parse_integer, parse_constant=str)
     except (ValueError, RecursionError):
         return None
 
 
-def _integer(text: str) -> int | str:
+def _parse_integer(text: str) -> int | str:
     fits = len(text) <= limits.INTEGER_DIGITS_MAX and abs(int(text)) <= limits.INTEGER_MAX
     return int(text) if fits else text
 
@@ -297,22 +302,24 @@ def _is_tool(tool: Any) -> bool:
     return isinstance(tool, dict) and isinstance(tool.get("name"), str)
 
 
-def _hashed(tools: list[dict[str, Any]]) -> str:
+def _hash_received_tools(tools: list[dict[str, Any]]) -> str:
     try:
         return tools_hash(tools)
     except (ValueError, RecursionError):
-        raise Unusable("tools/list: its answer holds text that is not Unicode, or is nested too deeply") from None
+        raise McpProtocolError(
+            "tools/list: its answer holds text that is not Unicode, or is nested too deeply"
+        ) from None
 
 
-def _server_info(info: Any, protocol_version: str) -> ServerInfo:
-    """The server's description of itself, as far as it gives one."""
+def _parse_server_info(info: Any, protocol_version: str) -> ServerInfo:
+    """Validate and return the name and version that a server reports. Missing values become empty strings."""
     named = info if isinstance(info, dict) else {}
     name, version = named.get("name", ""), named.get("version", "")
     for text in (name, version):
         if not isinstance(text, str) or len(text) > limits.NAME_CHARS_MAX:
-            raise Unusable(f"its name or version is not text of at most {limits.NAME_CHARS_MAX} characters")
+            raise McpProtocolError(f"its name or version is not text of at most {limits.NAME_CHARS_MAX} characters")
         try:
             canonical.check(text)
         except Malformed:
-            raise Unusable("its name or version is not text in Unicode normal form C") from None
+            raise McpProtocolError("its name or version is not text in Unicode normal form C") from None
     return ServerInfo(name, version, protocol_version, "")

@@ -29,7 +29,7 @@ from nats.aio.msg import Msg
 from nats.errors import Error, SecureConnWantedError
 
 from cluster.network.outbound import Unreachable, address_of
-from cluster.providers.broker import Access, BrokerConnection, OnMessage
+from cluster.providers.broker import BrokerAccess, BrokerConnection, OnMessage
 from cluster.runtime.clock import SystemClock, done_by
 from cluster.security.tls import load_key
 
@@ -41,78 +41,83 @@ PING_SECONDS = 5
 _SEED_BYTES = 36  # a prefix of 2, the seed, a checksum of 2
 _USER_PREFIX = 20 << 3
 _SEED = re.compile(r"SU[A-Z2-7]{40,}")
-"""Also a damaged one: it must not be sent as a token."""
+"""This also matches a damaged seed, which must not be sent as a token."""
 _BLOCK = re.compile(r"-----BEGIN [A-Z ]+-----\s*(\S+)\s*-+END")
 
 
 class Nats:
-    """A broker, or several that form one cluster."""
+    """Opens connections to a NATS server, or to the servers of one NATS cluster."""
 
-    def __init__(self, access: Access) -> None:
+    def __init__(self, access: BrokerAccess) -> None:
         self._access = access
 
-    async def connect(self, url: str, subjects: Sequence[str], hear: OnMessage) -> BrokerConnection:
-        """As `Broker.connect`. ``tls://`` requires TLS; with ``nats://`` the broker decides."""
-        try:
-            return await self._connect(url, subjects, hear, as_token=False)
-        except Unreachable as error:
-            if "authorization violation" not in str(error).lower() or not _is_ambiguous(self._access.login):
-                raise
-        return await self._connect(url, subjects, hear, as_token=True)
+    async def connect(self, url: str, subjects: Sequence[str], on_message: OnMessage) -> BrokerConnection:
+        """Open a connection that receives all messages on the subjects.
 
-    async def _connect(self, url: str, subjects: Sequence[str], hear: OnMessage, *, as_token: bool) -> BrokerConnection:
+        A ``tls://`` URL requires TLS. With ``nats://``, the broker decides.
+        """
         try:
-            line = _NatsConnection(url, self._access, as_token=as_token)
+            return await self._connect(url, subjects, on_message, as_token=False)
+        except Unreachable as error:
+            if "authorization violation" not in str(error).lower() or not _is_ambiguous_login(self._access.login):
+                raise
+        return await self._connect(url, subjects, on_message, as_token=True)
+
+    async def _connect(
+        self, url: str, subjects: Sequence[str], on_message: OnMessage, *, as_token: bool
+    ) -> BrokerConnection:
+        try:
+            connection = _NatsConnection(url, self._access, as_token=as_token)
         except (OSError, ValueError) as error:
             raise Unreachable(f"backbeat at {address_of(url)}: {error}"[:300]) from None
-        opening = asyncio.ensure_future(line.open(subjects, hear))
+        opening = asyncio.ensure_future(connection.open(subjects, on_message))
         try:
             await asyncio.wait([opening])
             await opening
         except (Error, OSError, ValueError, TimeoutError) as error:
-            reason = line.named(error)
-            await line.close()
+            reason = connection.describe_error(error)
+            await connection.close()
             raise Unreachable(reason) from None
         except asyncio.CancelledError:
-            await _end(opening)
-            await line.close()
+            await _cancel_until_done(opening)
+            await connection.close()
             raise
-        return line
+        return connection
 
 
 class _NatsConnection:
-    def __init__(self, url: str, access: Access, *, as_token: bool) -> None:
+    def __init__(self, url: str, access: BrokerAccess, *, as_token: bool) -> None:
         self._url = url
-        self._context = _context(access) if urlsplit(url).scheme == "tls" else None
+        self._context = _create_tls_context(access) if urlsplit(url).scheme == "tls" else None
         self._handshake_first = access.handshake_first and self._context is not None
-        self._client = _Client(encrypted=self._context is not None and not self._handshake_first)
+        self._client = _RestrictedNatsClient(encrypted=self._context is not None and not self._handshake_first)
         login = access.login.strip()
-        self._credentials = {"token": login} if as_token else self._client.credentials(login)
-        self._fault: Exception | None = None
+        self._credentials = {"token": login} if as_token else self._client.parse_credentials(login)
+        self._first_error: Exception | None = None
 
     @property
-    def lost(self) -> str | None:
+    def disconnect_reason(self) -> str | None:
         if not self._client.is_closed and not self._is_forbidden:
             return None
-        return self.named(Error("the line is lost"))
+        return self.describe_error(Error("the line is lost"))
 
     @property
     def _is_forbidden(self) -> bool:
-        """Whether the broker refused a subject. It keeps the connection, but nothing arrives."""
-        return "permissions violation" in str(self._fault).lower()
+        """Whether the broker refused a subject. The connection then stays open, but no messages arrive."""
+        return "permissions violation" in str(self._first_error).lower()
 
-    def named(self, error: Exception) -> str:
-        """What went wrong: the first cause that nats-py reported, if there is one."""
-        cause = self._fault or error
+    def describe_error(self, error: Exception) -> str:
+        """Describe a connection error. Prefer the first cause that nats-py reported, if there is one."""
+        cause = self._first_error or error
         return f"backbeat at {address_of(self._url)}: {type(cause).__name__} {cause}"[:300]
 
-    async def open(self, subjects: Sequence[str], hear: OnMessage) -> None:
+    async def open(self, subjects: Sequence[str], on_message: OnMessage) -> None:
         async def deliver(message: Msg) -> None:
-            hear(message.data)
+            on_message(message.data)
 
         await self._client.connect(
             self._url,
-            error_cb=self._note,
+            error_cb=self._remember_error,
             allow_reconnect=False,
             max_reconnect_attempts=1,
             reconnect_time_wait=0,
@@ -126,27 +131,27 @@ class _NatsConnection:
             await self._client.subscribe(subject, cb=deliver)
         for _ in range(2):  # nats-py sends the first ping before the subscriptions, which it only queued
             await self._client.flush(STEP_SECONDS)
-        if self._fault is not None and self._is_forbidden:
-            raise self._fault
+        if self._first_error is not None and self._is_forbidden:
+            raise self._first_error
 
     async def publish(self, subject: str, data: bytes, headers: Mapping[str, str]) -> None:
         try:
             await self._client.publish(subject, data, headers=dict(headers))
         except (Error, OSError) as error:
-            raise Unreachable(self.named(error)) from None
+            raise Unreachable(self.describe_error(error)) from None
 
     async def close(self) -> None:
         """Close the connection, but wait only a short time: nats-py never finishes closing one whose encryption
         failed."""
         clock, closing = SystemClock(), asyncio.ensure_future(self._client.close())
         await done_by(clock, clock.monotonic() + CLOSE_SECONDS, closing)
-        await _end(closing)
+        await _cancel_until_done(closing)
 
-    async def _note(self, error: Exception) -> None:
-        self._fault = self._fault or error
+    async def _remember_error(self, error: Exception) -> None:
+        self._first_error = self._first_error or error
 
 
-class _Client(Client):
+class _RestrictedNatsClient(Client):
     def __init__(self, *, encrypted: bool) -> None:
         super().__init__()
         self._encrypted = encrypted
@@ -156,8 +161,8 @@ class _Client(Client):
             raise SecureConnWantedError
         return super()._connect_command()
 
-    def credentials(self, login: str) -> dict[str, Any]:
-        """The arguments of `connect` for the content of the credentials file.
+    def parse_credentials(self, login: str) -> dict[str, Any]:
+        """Convert the content of the credentials file to keyword arguments for `connect`.
 
         Raises:
             ValueError: the seed is invalid.
@@ -165,25 +170,30 @@ class _Client(Client):
         blocks = _BLOCK.findall(login)
         if len(blocks) == 2:
             jwt, seed = blocks
-            return {"user_jwt_cb": lambda: bytearray(jwt.encode()), "signature_cb": _signature_of(_key_of(seed))}
+            return {
+                "user_jwt_cb": lambda: bytearray(jwt.encode()),
+                "signature_cb": _make_nonce_signer(_decode_seed(seed)),
+            }
         if _SEED.fullmatch(login):
-            key = _key_of(login)
-            self._public_nkey = _public_nkey(key)
-            return {"signature_cb": _signature_of(key)}
+            key = _decode_seed(login)
+            self._public_nkey = _encode_public_nkey(key)
+            return {"signature_cb": _make_nonce_signer(key)}
         user, colon, password = login.partition(":")
         if colon:
             return {"user": user, "password": password}
         return {"token": login} if login else {}
 
 
-def _is_ambiguous(login: str) -> bool:
-    """Whether this may be a user and a password, or a token with a colon."""
+def _is_ambiguous_login(login: str) -> bool:
+    """Return whether the credentials could be either `user:password` or a token that contains a colon."""
     return ":" in login and not _BLOCK.search(login)
 
 
-async def _end(task: asyncio.Future[None]) -> None:
-    """Cancel a task until it is done. `asyncio.wait_for` in Python 3.11, which nats-py uses, may swallow a
-    cancellation."""
+async def _cancel_until_done(task: asyncio.Future[None]) -> None:
+    """Cancel a task repeatedly until it is done.
+
+    Once is not enough: `asyncio.wait_for` in Python 3.11, which nats-py uses, may swallow a cancellation.
+    """
     while not task.done():
         task.cancel()
         await SystemClock().sleep(0)
@@ -191,7 +201,7 @@ async def _end(task: asyncio.Future[None]) -> None:
         task.exception()  # read it, or asyncio logs it
 
 
-def _key_of(seed: str) -> Ed25519PrivateKey:
+def _decode_seed(seed: str) -> Ed25519PrivateKey:
     try:
         raw = base64.b32decode(seed + "=" * (-len(seed) % 8))
     except binascii.Error:
@@ -201,16 +211,16 @@ def _key_of(seed: str) -> Ed25519PrivateKey:
     return Ed25519PrivateKey.from_private_bytes(raw[2:-2])
 
 
-def _public_nkey(key: Ed25519PrivateKey) -> str:
+def _encode_public_nkey(key: Ed25519PrivateKey) -> str:
     raw = bytes([_USER_PREFIX]) + key.public_key().public_bytes_raw()
     return base64.b32encode(raw + binascii.crc_hqx(raw, 0).to_bytes(2, "little")).rstrip(b"=").decode()
 
 
-def _signature_of(key: Ed25519PrivateKey) -> Any:
+def _make_nonce_signer(key: Ed25519PrivateKey) -> Any:
     return lambda nonce: base64.b64encode(key.sign(nonce.encode()))
 
 
-def _context(access: Access) -> ssl.SSLContext:
+def _create_tls_context(access: BrokerAccess) -> ssl.SSLContext:
     context = ssl.create_default_context(cafile=access.authorities or None)
     if access.certificate:
         load_key(context, Path(access.certificate).read_bytes(), access.certificate_key.encode())

@@ -36,11 +36,11 @@ from swoosh.regions.council import Poll
 from swoosh.state import Project
 
 SUBMIT_SECONDS = 5.0
-OVERTAKEN = frozenset({Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE})
-"""Refusals which mean that another entry came first."""
+CONFLICT_CODES = frozenset({Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE})
+"""These refusals mean that another log entry came first."""
 _SCANNER = Scanner(BUILT_IN)
 
-TakeNote = Callable[[Note, Callable[[bool], None]], None]
+EnqueueNote = Callable[[Note, Callable[[bool], None]], None]
 """Puts a note into this leader's queue. The second argument is called with whether the note was committed."""
 
 Submit = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
@@ -48,11 +48,11 @@ Submit = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
 
 
 class Provider(Protocol):
-    """Works with one outside system."""
+    """A background task of the leader that watches an outside system or acts on it."""
 
     name: str
-    trouble: str | None
-    """What is wrong with the system or the connection to it, as text for `/health`; None while all is well."""
+    problem: str | None
+    """What is wrong with the system or the connection to it, as text for `/health`. None if nothing is wrong."""
 
     async def run(self, leadership: Leadership) -> None:
         """Do the provider's work until cancelled."""
@@ -60,8 +60,8 @@ class Provider(Protocol):
 
 
 @runtime_checkable
-class Counting(Protocol):
-    """A provider that counts what it sees, under a fixed set of names."""
+class CountingProvider(Protocol):
+    """A provider that counts events for the metrics, under a fixed set of names."""
 
     counts: Counter[str]
 
@@ -69,8 +69,8 @@ class Counting(Protocol):
 class NodeSigner:
     """Signs proposals, votes and facts with the node's key, whether it leads or not."""
 
-    bound: Mapping[str, Any] = MappingProxyType({})
-    """Values that the node's facts are bound to, besides their time."""
+    extra_fact_fields: Mapping[str, Any] = MappingProxyType({})
+    """Fields that are added to every fact and signed with it, such as the leader's term."""
 
     def __init__(self, machine: Machine, clock: Clock, key: NodeKey, *, scanner: Scanner = _SCANNER) -> None:
         self.machine, self.clock, self._key, self._scanner = machine, clock, key, scanner
@@ -87,26 +87,29 @@ class NodeSigner:
 
     @property
     def now_ms(self) -> int:
-        """The stamp that an entry made now would get, in milliseconds."""
+        """The timestamp that a log entry would get now, in milliseconds."""
         return log_time.now_us(self.machine, self.clock.wall_us()) // 1000
 
-    def sign_with(self, key: NodeKey) -> None:
+    def set_key(self, key: NodeKey) -> None:
         """Sign with another key from now on."""
         self._key = key
 
     def sign(self, data: bytes) -> str:
-        """The node's signature over a message for another system, base64url.
+        """Sign a message for another system with the node's key, and return the signature in base64url.
 
-        ``data`` can never be mistaken for one of our own signed texts: those begin with ``swoosh/``, and a JSON object
-        does not.
+        ``data`` must be a JSON object. It can then never be mistaken for one of SWOOSH's own signed texts, which begin
+        with ``swoosh/``.
         """
         return signing.sign(self._key.private, data)
 
-    def proposal(self, project: Project, transition: str, inputs: dict[str, Any], **how: Any) -> ProposalItem:
-        """A signed proposal on the project's current state. For ``how`` see ``document``."""
-        return ProposalItem(to_sent(self.document(project, transition, inputs, **how)))
+    def sign_proposal(self, project: Project, transition: str, inputs: dict[str, Any], **options: Any) -> ProposalItem:
+        """Sign a proposal on the project's current state, as an item for the log.
 
-    def document(
+        The options are those of `sign_proposal_document`.
+        """
+        return ProposalItem(to_sent(self.sign_proposal_document(project, transition, inputs, **options)))
+
+    def sign_proposal_document(
         self,
         project: Project,
         transition: str,
@@ -118,18 +121,18 @@ class NodeSigner:
         behalf: str | None = None,
         in_log_time: bool = False,
     ) -> dict[str, Any]:
-        """The same proposal as the JSON object that `POST /transition` takes.
+        """Sign a proposal on the project's current state, as the JSON object that `POST /transition` takes.
 
         Args:
-            key: its idempotency key.
-            after: a clock value that it must follow, besides the project's and this node's.
-            behalf: the principal it is made for, if that is not the node.
-            in_log_time: take the time of the newest entry, because this node's clock is ahead of the cluster's.
+            key: the idempotency key.
+            after: a clock value that the proposal must follow, besides the project's and this node's.
+            behalf: the principal for whom the proposal is made, if that is not the node.
+            in_log_time: use the time of the newest log entry, because this node's clock is ahead of the cluster's.
         """
         now_us = self.machine.position.stamp_us if in_log_time else self.clock.wall_us()
         now = hlc.merge(now_us // 1000, HLC.parse(project.regions.hlc_last.hlc), after)
         document = {
-            "current_state_hash": self._seen(project, transition, inputs),
+            "current_state_hash": self._choose_state_hash(project, transition, inputs),
             "transition": transition,
             "inputs": inputs,
             "inputs_hash": inputs_hash(inputs),
@@ -144,65 +147,71 @@ class NodeSigner:
         preimage = signing.proposal_preimage(document, self.machine.cluster_id)
         return {**document, "signature": signing.sign(self._key.private, preimage)}
 
-    def _seen(self, project: Project, transition: str, inputs: dict[str, Any]) -> str:
-        """What a decision on this state rests on: the part that the transition concerns, or HEAD if the chart in force
-        knows no parts. A step whose guards check everything never rests on a whole region, where any other step would
-        make it stale."""
+    def _choose_state_hash(self, project: Project, transition: str, inputs: dict[str, Any]) -> str:
+        """Return the value for a proposal's `current_state_hash`.
+
+        That is the hash of the part of the state that the transition concerns, or of the whole project if the active
+        statechart has no parts. A transition whose guards check everything uses `GENESIS` instead of the hash of a
+        whole region, because any other step in that region would make the proposal stale.
+        """
         shape = self.machine.chart.of(project.id).resolve(transition)
         if shape is not None and shape.unseen and shape.entry is None:
             return GENESIS
         part = None if shape is None else parts.concerned(self.machine.chart, shape, project, inputs)
         return project.state_hash if part is None else part.hash
 
-    def vote(self, asked: Poll) -> Vote:
-        """The node's vote for exactly this motion."""
-        ballot = (self.machine.cluster_id, asked.project, asked.election, asked.member_set_hash, asked.motion)
+    def sign_vote(self, poll: Poll) -> Vote:
+        """Sign the node's vote for the poll's motion, election and member set."""
+        ballot = (self.machine.cluster_id, poll.project, poll.election, poll.member_set_hash, poll.motion)
         signature = signing.sign(self._key.private, signing.vote_preimage(*ballot))
         return Vote(*ballot, self.principal, signature)
 
-    def fact(self, kind: str, subject: str, body: dict[str, Any], *, lives_ms: int) -> FactItem:
-        """A signed fact without secrets, as far as policy recognises them. It is always later than the recorded one,
-        even if an earlier leader's clock was fast.
+    def sign_fact(self, kind: str, subject: str, body: dict[str, Any], *, lives_ms: int) -> FactItem:
+        """Sign a fact, after redacting the secrets that the policy recognises.
+
+        The new fact is always later than the recorded one, even if an earlier leader's clock was fast.
 
         Raises:
             Malformed: the body is not in canonical form. This can happen with data from outside systems.
         """
         canonical.check(body, f"{kind} fact")
-        held = self.machine.registry.facts.get(kind, subject)
+        recorded = self.machine.registry.facts.get(kind, subject)
         now_ms = self.now_ms
         document = {
             "kind": kind,
             "subject": subject,
-            "observed_at": now_ms if held is None else max(now_ms, held.observed_at),
-            "seq": 0 if held is None else held.seq + 1,
+            "observed_at": now_ms if recorded is None else max(now_ms, recorded.observed_at),
+            "seq": 0 if recorded is None else recorded.seq + 1,
             "expires_at": now_ms + lives_ms,
             "body": self._scanner.redact(body)[0],
             "provider": self._key.principal,
-            **self.bound,
+            **self.extra_fact_fields,
         }
         preimage = signing.fact_preimage(document, self.machine.cluster_id)
         return FactItem(to_sent({**document, "signature": signing.sign(self._key.private, preimage)}))
 
 
-class Attempts:
-    """Says when to sign one proposal of this node again: the project has changed meanwhile, or the node's clock is
-    ahead of the cluster's."""
+class ProposalRetry:
+    """Decides whether a refused proposal of this node should be signed and sent again.
+
+    That helps if the project has changed meanwhile, or if the node's clock is ahead of the cluster's.
+    """
 
     in_log_time = False
-    """What to pass to `NodeSigner.document` next."""
+    """The value of `in_log_time` with which the next attempt must be signed."""
 
-    def need_another(self, answer: Answer) -> bool:
-        """Whether the proposal, signed again, may be accepted after this answer."""
+    def should_retry(self, answer: Answer) -> bool:
+        """Return whether the proposal may be accepted if it is signed again after this answer."""
         if not isinstance(answer, Refused):
             return False
         if answer.code is Code.HLC_SKEW and not self.in_log_time:
             self.in_log_time = True
             return True
-        return answer.code in OVERTAKEN
+        return answer.code in CONFLICT_CODES
 
 
 class Leadership(NodeSigner):
-    """What a provider can do while its node leads, in one term: read the state, sign, and submit to the log."""
+    """Lets a provider read the state, sign, and submit to the log, during one term in which its node is the leader."""
 
     def __init__(
         self,
@@ -212,49 +221,51 @@ class Leadership(NodeSigner):
         key: NodeKey,
         submit: Submit,
         *,
-        take_note: TakeNote = lambda note, done: done(False),
+        enqueue_note: EnqueueNote = lambda note, done: done(False),
         scanner: Scanner = _SCANNER,
     ) -> None:
         super().__init__(machine, clock, key, scanner=scanner)
-        self.term, self._submit, self._take_note = term, submit, take_note
-        self.bound = {"gathered_term": term}
+        self.term, self._submit, self._enqueue_note = term, submit, enqueue_note
+        self.extra_fact_fields = {"gathered_term": term}
         self.on_applied: list[Callable[[Applied], None]] = []
         """Called with each entry that is applied in this term."""
 
     @property
     def caught_up(self) -> bool:
-        """Whether everything that earlier leaders committed is applied here. That is so once an entry of this term
-        is applied."""
+        """Whether this node has applied everything that earlier leaders committed.
+
+        That is so once it has applied an entry of its own term.
+        """
         return self.machine.position.term == self.term
 
     async def observe(self, kind: str, subject: str, body: dict[str, Any], *, lives_ms: int) -> Answer | None:
-        """Record an observation made now. Returns None if the recorded fact says the same and is fresh enough.
+        """Record an observation as a fact. Return None if the recorded fact says the same and is fresh enough.
 
         The fact expires ``lives_ms`` from now and is renewed at two thirds of that. ``body`` is recorded whole, but
         without secrets, as far as policy recognises them: data from outside systems may contain anything.
         """
         body, _ = self._scanner.redact(body)
-        held = self.registry.fact(kind, subject)
-        if held is not None and held.body == body and not is_aging(held, self.now_ms):
+        recorded = self.registry.fact(kind, subject)
+        if recorded is not None and recorded.body == body and not is_due_for_renewal(recorded, self.now_ms):
             return None
-        return (await self.submit([self.fact(kind, subject, body, lives_ms=lives_ms)]))[0]
+        return (await self.submit([self.sign_fact(kind, subject, body, lives_ms=lives_ms)]))[0]
 
     async def submit(self, items: Sequence[Item]) -> list[Answer]:
-        """Submit items. Returns one answer per proposal or fact, in order."""
+        """Submit items to the log, and return one answer for each proposal or fact, in order."""
         return await self._submit(items, self.clock.monotonic() + SUBMIT_SECONDS)
 
-    async def note(self, note: Note) -> bool:
-        """Add a note to the log. Returns whether it was committed; if so, it is also applied here."""
-        told: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
-        self._take_note(note, lambda committed: None if told.done() else told.set_result(committed))
-        return await told
+    async def commit_note(self, note: Note) -> bool:
+        """Add a note to the log, and return whether it was committed. If so, this node has also applied it."""
+        result: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
+        self._enqueue_note(note, lambda committed: None if result.done() else result.set_result(committed))
+        return await result
 
 
-def fact_refused(kind: str, answer: Answer | None) -> str | None:
-    """A message for `/health` if the cluster refused a fact; None if it did not."""
+def describe_fact_refusal(kind: str, answer: Answer | None) -> str | None:
+    """Return a message for `/health` if the cluster refused a fact, and otherwise None."""
     return f"the cluster refuses the {kind} fact: {'; '.join(answer.reasons)}" if isinstance(answer, Refused) else None
 
 
-def is_aging(fact: Known, now_ms: int) -> bool:
-    """Whether two thirds of a fact's life are over, so that it should be renewed."""
+def is_due_for_renewal(fact: Known, now_ms: int) -> bool:
+    """Return whether two thirds of a fact's lifetime are over, so that it should be renewed."""
     return now_ms >= fact.observed_at + (fact.expires_at - fact.observed_at) * 2 // 3

@@ -1,7 +1,7 @@
 """Removes the records and finished tasks that are older than their project's retention period. It runs on the leader.
 
-The order makes a crash at any point harmless: wait for the sinks, write the archive, and only then propose the steps
-that remove. A leader keeps nothing that the next one would miss; at worst, that one archives some records again.
+The order makes a crash at any point harmless: wait for the sinks, write the archive, and only then propose the removal.
+A leader keeps nothing that the next one would miss; at worst, the next leader archives some records again.
 
 The work is done in small slices with pauses, so that callers hardly notice it. A project is left alone until it has
 enough for one step, or something is overdue by a tenth of the period, since each step is itself a record.
@@ -19,7 +19,7 @@ from msgspec.structs import asdict
 
 from cluster.providers.archive import Archiver
 from cluster.providers.outbox import Outbox
-from cluster.providers.provider import Attempts, Leadership
+from cluster.providers.provider import Leadership, ProposalRetry
 from cluster.runtime import exits
 from cluster.storage import archive
 from cluster.storage.oldest_records import oldest
@@ -36,34 +36,35 @@ from swoosh.state import BoardTask, FinishedTask, Project, ProjectRegions, Reten
 
 RECORDS_REMOVED = "RECORDS_REMOVED"
 STEP_RECORDS = 128
-"""Every node deletes them while it applies the step, which takes a few milliseconds."""
+"""One step removes at most this many records. Every node deletes them while it applies the step, which takes a few
+milliseconds."""
 STEP_TASKS = min(32, limits.REMOVED_TASKS_MAX)
 FILE_RECORDS, FILE_TASKS = 4_096, 1_024
 SLICE_RECORDS, SLICE_TASKS, PAUSE_SECONDS = 32, 512, 0.005
 SWEEP_PROJECTS, SWEEP_SECONDS = 200, 0.5
-LOOK_MS_MAX = 3_600_000
-"""The longest time between two looks at one project."""
+CHECK_INTERVAL_MS_MAX = 3_600_000
+"""The longest time between two checks of one project."""
 RETRY_MS = 5_000
 T = TypeVar("T")
 
 
-class _Held(Exception):
-    """Nothing more of a project can be removed now. The text says why."""
+class _RemovalBlocked(Exception):
+    """Raised when nothing more can be removed from a project for now. The message says why."""
 
 
-class _Look(NamedTuple):
-    """When to look at a project again, unless its policy changes."""
+class _NextCheck(NamedTuple):
+    """The time at which a project is next checked for expired data, unless its retention policy changes first."""
 
     policy: RetentionPolicy
     at_ms: int
 
 
 class Remover:
-    """The provider that applies retention.
+    """The provider that archives and removes records and tasks after their retention period.
 
     Args:
-        archiver: None if this node has no archive.
-        outboxes: a record stays until each has delivered it.
+        archiver: writes the archive; None if this node has no archive.
+        outboxes: a record is kept until each of these has delivered it.
         missing_sinks: returns the names of the sinks that another member has and this node lacks.
     """
 
@@ -79,27 +80,31 @@ class Remover:
         self._store, self._archiver, self._outboxes, self._missing_sinks = store, archiver, outboxes, missing_sinks
         self.counts = Counter(records_removed=0, tasks_removed=0)
         self._failure: str | None = None
-        self._held: dict[str, str] = {}
+        self._blocked_reasons: dict[str, str] = {}
         self._watched: set[str] = set()
-        """The projects that may have a period. The others cost nothing until a step gives them one."""
-        self._looks: dict[str, _Look] = {}
+        """The projects that may have a retention period. The others cost nothing until a step gives them one."""
+        self._next_checks: dict[str, _NextCheck] = {}
         self._archived: dict[str, int] = {}
         """The last record of each project that this leader has archived and not removed yet."""
 
     @property
-    def trouble(self) -> str | None:
-        """As `Provider.trouble`."""
-        for project, reason in self._held.items():
-            whose = f"{len(self._held)} projects, such as {project}" if len(self._held) > 1 else project
+    def problem(self) -> str | None:
+        """Why nothing can be removed from some project, or why this provider failed. None if nothing is wrong."""
+        for project, reason in self._blocked_reasons.items():
+            whose = (
+                f"{len(self._blocked_reasons)} projects, such as {project}"
+                if len(self._blocked_reasons) > 1
+                else project
+            )
             return f"nothing is removed from {whose}: {reason}"
         return self._failure
 
-    @trouble.setter
-    def trouble(self, reason: str | None) -> None:
+    @problem.setter
+    def problem(self, reason: str | None) -> None:
         self._failure = reason
 
     async def run(self, leadership: Leadership) -> None:
-        """Look at the projects that have a period in turn, until cancelled."""
+        """Check each project that has a retention period in turn, until cancelled."""
         on_applied = partial(self._on_applied, leadership.machine)
         leadership.on_applied.append(on_applied)
         self._watched = set(leadership.machine.project_ids())
@@ -108,13 +113,13 @@ class Remover:
                 await leadership.clock.sleep(SWEEP_SECONDS)
                 for number, project_id in enumerate(sorted(self._watched - {CLUSTER}), 1):
                     if leadership.caught_up:
-                        await self._look_at(leadership, project_id)
+                        await self._remove_expired(leadership, project_id)
                     if number % SWEEP_PROJECTS == 0:
                         await leadership.clock.sleep(SWEEP_SECONDS)
                 self._failure = None
         finally:
             leadership.on_applied.remove(on_applied)
-            self._held, self._looks, self._archived = {}, {}, {}
+            self._blocked_reasons, self._next_checks, self._archived = {}, {}, {}
 
     def _on_applied(self, machine: Machine, applied: Applied) -> None:
         for record, _ in applied.records:
@@ -123,40 +128,48 @@ class Remover:
             elif record.transition_name == "RETENTION_SET" or record.seq == 1:
                 self._watched.add(record.project)
 
-    def _policy(self, leadership: Leadership, project_id: str) -> RetentionPolicy:
-        """The policy in force. It reads only one row, because `_project` would keep the whole project in memory."""
+    def _read_policy(self, leadership: Leadership, project_id: str) -> RetentionPolicy:
+        """Read the retention policy that applies to a project.
+
+        This reads only one row of the store, because `_get_project` would keep the whole project in memory.
+        """
         regions = ProjectRegions(retention=self._store.retention(project_id))
         if retention.erasure_of(regions):
             return retention.KEEP_EVERYTHING
         return retention.policy_of(leadership.registry.cluster, regions)
 
-    async def _look_at(self, leadership: Leadership, project_id: str) -> None:
-        policy, look = self._policy(leadership, project_id), self._looks.get(project_id)
+    async def _remove_expired(self, leadership: Leadership, project_id: str) -> None:
+        policy, next_check = self._read_policy(leadership, project_id), self._next_checks.get(project_id)
         if not policy.period_ms:
             self._watched.discard(project_id)
-            self._held.pop(project_id, None)
+            self._blocked_reasons.pop(project_id, None)
             return
-        if look is not None and look.policy == policy and leadership.now_ms < look.at_ms:
+        if next_check is not None and next_check.policy == policy and leadership.now_ms < next_check.at_ms:
             return
         slack_ms = min(policy.period_ms // 10, DAY_MS)
-        before_ms, pause_ms = leadership.now_ms - policy.period_ms, min(slack_ms, LOOK_MS_MAX)
+        before_ms, pause_ms = leadership.now_ms - policy.period_ms, min(slack_ms, CHECK_INTERVAL_MS_MAX)
         try:
             if policy.archive and self._archiver is None:
-                raise _Held("it must be archived first, but this node has no archive; set archive.path on every node")
+                raise _RemovalBlocked(
+                    "it must be archived first, but this node has no archive; set archive.path on every node"
+                )
             for kind in archive.TaskKind:
                 await self._remove_tasks(leadership, project_id, kind, policy, before_ms, before_ms - slack_ms)
             while self._are_records_due(project_id, before_ms, before_ms - slack_ms):
                 await self._remove_records(leadership, project_id, policy, before_ms)
-        except _Held as held:
-            self._held[project_id], pause_ms = str(held), min(pause_ms, RETRY_MS)
+        except _RemovalBlocked as blocked:
+            self._blocked_reasons[project_id], pause_ms = str(blocked), min(pause_ms, RETRY_MS)
         else:
-            self._held.pop(project_id, None)
-        self._looks[project_id] = _Look(policy, leadership.now_ms + pause_ms)
+            self._blocked_reasons.pop(project_id, None)
+        self._next_checks[project_id] = _NextCheck(policy, leadership.now_ms + pause_ms)
 
     # --- records ------------------------------------------------------------------------------------------------------
 
     def _are_records_due(self, project_id: str, before_ms: int, overdue_ms: int) -> bool:
-        """Earlier removals are never overdue. Each leaves a record, so an idle project would never come to rest."""
+        """Return whether enough records have expired to fill a step, or whether one is overdue.
+
+        The records of earlier removals never count as overdue. Each removal leaves one, so removals would never end.
+        """
         first = self._store.first_seq(project_id)
         enough = self._store.record(project_id, first + STEP_RECORDS - 1)
         if enough is not None and _stamp_ms(wal.decode(enough)) <= before_ms:
@@ -168,33 +181,43 @@ class Remover:
     async def _remove_records(
         self, leadership: Leadership, project_id: str, policy: RetentionPolicy, before_ms: int
     ) -> None:
-        """Remove as many as fit into one file of the archive."""
+        """Archive and remove a project's oldest expired records, as many as fit into one file of the archive."""
         first = self._store.first_seq(project_id)
         archived = self._archived.get(project_id, 0) if policy.archive else 0
-        last = min(self._last_delivered(project_id, first), archived if archived >= first else first + FILE_RECORDS - 1)
+        last = min(
+            self._last_delivered_seq(project_id, first), archived if archived >= first else first + FILE_RECORDS - 1
+        )
         expired = takewhile(lambda each: each[1].stamp_ms <= before_ms, oldest(self._store, project_id))
-        found = [each async for each in _paced(leadership, islice(expired, last - first + 1), SLICE_RECORDS)]
-        if not found or self._store.first_seq(project_id) != first:
+        records = [
+            each async for each in _iterate_with_pauses(leadership, islice(expired, last - first + 1), SLICE_RECORDS)
+        ]
+        if not records or self._store.first_seq(project_id) != first:
             return  # it was erased meanwhile, or an earlier step has arrived after all
         if policy.archive and archived < first:
-            await self._archive(leadership, archive.records_file(project_id, first, [step for step, _ in found]))
-            self._archived[project_id] = first + len(found) - 1
-        for start in range(0, len(found), STEP_RECORDS):
-            steps = found[start : start + STEP_RECORDS]
+            await self._write_archive_file(
+                leadership, archive.records_file(project_id, first, [step for step, _ in records])
+            )
+            self._archived[project_id] = first + len(records) - 1
+        for start in range(0, len(records), STEP_RECORDS):
+            steps = records[start : start + STEP_RECORDS]
             _, ends = steps[-1]
             inputs = {**asdict(ends), "archived": policy.archive}
-            await _propose(leadership, _project(leadership, project_id), RECORDS_REMOVED, inputs, str(ends.seq))
+            await _propose_removal(
+                leadership, _get_project(leadership, project_id), RECORDS_REMOVED, inputs, str(ends.seq)
+            )
             self.counts["records_removed"] += len(steps)
 
-    def _last_delivered(self, project_id: str, first: int) -> int:
-        """The last record that no sink needs any more."""
+    def _last_delivered_seq(self, project_id: str, first: int) -> int:
+        """Return the sequence number up to which all sinks have received the project's records."""
         if missing := self._missing_sinks():
-            raise _Held(f"another node sends records to {missing[0]}, and this one does not; configure all nodes alike")
+            raise _RemovalBlocked(
+                f"another node sends records to {missing[0]}, and this one does not; configure all nodes alike"
+            )
         last = limits.INTEGER_MAX
         for outbox in self._outboxes:
-            waiting = outbox.first_waiting(project_id)
+            waiting = outbox.first_undelivered_seq(project_id)
             if waiting == first:
-                raise _Held(f"{outbox.name} has not received record {first} yet; see `swoosh outbox show`")
+                raise _RemovalBlocked(f"{outbox.name} has not received record {first} yet; see `swoosh outbox show`")
             last = last if waiting is None else min(last, waiting - 1)
         return last
 
@@ -209,32 +232,39 @@ class Remover:
         before_ms: int,
         overdue_ms: int,
     ) -> None:
-        """Each step names the hash of its tasks as they were archived, so it is refused if one has changed since."""
-        project = _project(leadership, project_id)
-        finished = _paced(leadership, _finished_tasks(state.as_project(project.regions), kind), SLICE_TASKS)
+        """Archive and remove a project's expired tasks of one kind.
+
+        Each step names the hash of its tasks as they were archived, so it is refused if one has changed since.
+        """
+        project = _get_project(leadership, project_id)
+        finished = _iterate_with_pauses(
+            leadership, _finished_tasks(state.as_project(project.regions), kind), SLICE_TASKS
+        )
         expired = [(name, task) async for name, task in finished if task.since_ms <= before_ms]
         if len(expired) < STEP_TASKS and all(task.since_ms > overdue_ms for _, task in expired):
             return
         for start in range(0, len(expired), FILE_TASKS):
             tasks = expired[start : start + FILE_TASKS]
             if policy.archive:
-                lines = [archive.task_line(*each) async for each in _paced(leadership, tasks, SLICE_RECORDS)]
-                await self._archive(leadership, archive.tasks_file(project_id, project.seq, lines, kind))
+                lines = [
+                    archive.task_line(*each) async for each in _iterate_with_pauses(leadership, tasks, SLICE_RECORDS)
+                ]
+                await self._write_archive_file(leadership, archive.tasks_file(project_id, project.seq, lines, kind))
             for place in range(0, len(tasks), STEP_TASKS):
                 names = [name for name, _ in tasks[place : place + STEP_TASKS]]
                 inputs = {"tasks": names, "archived": policy.archive}
-                await _propose(leadership, project, kind.removal, inputs, f"{project.seq}:{start + place}")
+                await _propose_removal(leadership, project, kind.removal, inputs, f"{project.seq}:{start + place}")
                 self.counts["tasks_removed"] += len(names)
 
-    async def _archive(self, leadership: Leadership, file: archive.File) -> None:
+    async def _write_archive_file(self, leadership: Leadership, file: archive.File) -> None:
         assert self._archiver is not None
         if not await self._archiver.write(file, leadership.clock):
             await leadership.clock.sleep(RETRY_MS / 1000)  # or every project would be read for nothing
-            raise _Held("the archive cannot be written")
+            raise _RemovalBlocked("the archive cannot be written")
         exits.failpoint("retention.archived")
 
 
-def _project(leadership: Leadership, project_id: str) -> Project:
+def _get_project(leadership: Leadership, project_id: str) -> Project:
     project = leadership.machine.project(project_id)
     assert project is not None, "no project is ever deleted"
     return project
@@ -248,26 +278,35 @@ def _stamp_ms(record: wal.WalRecord) -> int:
     return record.timestamp // 1000
 
 
-async def _paced(leadership: Leadership, items: Iterable[T], at_once: int) -> AsyncIterator[T]:
+async def _iterate_with_pauses(leadership: Leadership, items: Iterable[T], batch_size: int) -> AsyncIterator[T]:
     for number, item in enumerate(items, 1):
         yield item
-        if number % at_once == 0:
+        if number % batch_size == 0:
             await leadership.clock.sleep(PAUSE_SECONDS)
 
 
-async def _propose(leadership: Leadership, seen: Project, transition: str, inputs: dict[str, Any], what: str) -> None:
-    """Commit one step that was decided on the state ``seen``. ``what`` tells it from other such steps."""
-    key, attempts = f"{STEWARD_KEY}{transition}:{leadership.term}:{what}", Attempts()
+async def _propose_removal(
+    leadership: Leadership, project: Project, transition: str, inputs: dict[str, Any], key_suffix: str
+) -> None:
+    """Commit one removal that was decided on this state of the project.
+
+    ``key_suffix`` makes its idempotency key differ from those of other removals.
+    """
+    key, retry = f"{STEWARD_KEY}{transition}:{leadership.term}:{key_suffix}", ProposalRetry()
 
     async def send() -> Answer:
-        latest = HLC.parse(_project(leadership, seen.id).regions.hlc_last.hlc)
-        sent = leadership.document(seen, transition, inputs, key=key, after=latest, in_log_time=attempts.in_log_time)
+        latest = HLC.parse(_get_project(leadership, project.id).regions.hlc_last.hlc)
+        sent = leadership.sign_proposal_document(
+            project, transition, inputs, key=key, after=latest, in_log_time=retry.in_log_time
+        )
         return (await leadership.submit([ProposalItem(to_sent(sent))]))[0]
 
     answer = await send()
-    if attempts.need_another(answer):
+    if retry.should_retry(answer):
         answer = await send()
     if not isinstance(answer, Accepted):
-        raise _Held("; ".join(answer.reasons) if isinstance(answer, Refused) else "the cluster takes no steps now")
+        raise _RemovalBlocked(
+            "; ".join(answer.reasons) if isinstance(answer, Refused) else "the cluster takes no steps now"
+        )
     exits.failpoint("retention.removed")
     await leadership.clock.sleep(PAUSE_SECONDS)

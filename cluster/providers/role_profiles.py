@@ -1,8 +1,8 @@
 """Role profiles: the name, needs and rights of each council role, as described to agents (CHORUS: human-roles.yaml).
 
-They come from one YAML file. Unknown members are errors, since an ignored member would describe a role wrongly to every
-agent. The file is not replicated and decides nothing. What the request for a council said about a role is in the state,
-and takes precedence over the file.
+The profiles come from one YAML file. Unknown fields are errors, since an ignored field would describe a role wrongly to
+every agent. The file is not replicated, and no guard reads it. What the request for a council said about a role is in
+the state, and takes precedence over the file.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from swoosh.errors import ChartError, Malformed
 from swoosh.inputs import check_names
 from swoosh.state import ProjectRegions
 
-_Word = Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)]
-_Words = Annotated[tuple[_Word, ...], Meta(max_length=limits.AGENT_CAPABILITIES_MAX)]
+_Name = Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)]
+_NameList = Annotated[tuple[_Name, ...], Meta(max_length=limits.AGENT_CAPABILITIES_MAX)]
 
 
-class Profile(NamedTuple):
-    """One role. If a request names no roles, the council consists of the ``core`` ones."""
+class RoleProfile(NamedTuple):
+    """The description of one council role. If a request names no roles, the council consists of the ``core`` ones."""
 
     role_name: str
     display_name: str = ""
@@ -38,8 +38,8 @@ class Profile(NamedTuple):
     core: bool = False
 
     @property
-    def as_claimed(self) -> dict[str, Any]:
-        """The `role_profile` in the answer to a claim."""
+    def claim_fields(self) -> dict[str, Any]:
+        """The `role_profile` object in the response to an agent that has claimed this role."""
         return {
             "role_name": self.role_name,
             "display_name": self.display_name or self.role_name,
@@ -50,8 +50,8 @@ class Profile(NamedTuple):
             "default_brief_owner": self.default_brief_owner,
         }
 
-    def offered(self, *, required: bool) -> dict[str, Any]:
-        """The role in an opportunity. ``required``: the council cannot be formed without it."""
+    def to_offer_fields(self, *, required: bool) -> dict[str, Any]:
+        """Describe the role for an offer to agents. ``required`` says whether the council needs it to be filled."""
         return {
             "role_name": self.role_name,
             "agent_name": self.display_name or self.role_name,
@@ -61,30 +61,30 @@ class Profile(NamedTuple):
         }
 
 
-def profile_in(regions: ProjectRegions, role: str, profiles: Mapping[str, Profile]) -> Profile:
-    """The profile of a role in one project: what the request for its council said, completed from the role file."""
-    profile = profiles.get(role, Profile(role))
+def resolve_profile(regions: ProjectRegions, role: str, profiles: Mapping[str, RoleProfile]) -> RoleProfile:
+    """Return a role's profile in one project: the values from the request for its council, then those of the file."""
+    profile = profiles.get(role, RoleProfile(role))
     formation = regions.council.formation or regions.meta.formation
-    for asked in (formation and formation.descriptions) or ():
-        if asked.role == role:
+    for requested in (formation and formation.descriptions) or ():
+        if requested.role == role:
             return profile._replace(
-                display_name=asked.display_name or profile.display_name,
-                description=asked.description or profile.description,
-                capabilities=asked.skills or profile.capabilities,
+                display_name=requested.display_name or profile.display_name,
+                description=requested.description or profile.description,
+                capabilities=requested.skills or profile.capabilities,
             )
     return profile
 
 
-class _Role(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class _RoleFileEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A role as written in the file. ``skills`` means the same as ``capabilities``."""
 
-    display_name: _Word = ""
+    display_name: _Name = ""
     description: Annotated[str, Meta(max_length=limits.TEXT_CHARS_MAX)] = ""
-    prompt_key: _Word = ""
+    prompt_key: _Name = ""
     prompt_pack: Annotated[str, Meta(max_length=limits.ADDRESS_CHARS_MAX)] = ""
-    capabilities: _Words | None = None
-    skills: _Words | None = None
-    brief_routing_hint: _Word = ""
+    capabilities: _NameList | None = None
+    skills: _NameList | None = None
+    brief_routing_hint: _Name = ""
     default_brief_owner: bool = False
     core: bool = False
 
@@ -92,18 +92,18 @@ class _Role(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         if self.capabilities is not None and self.skills is not None:
             raise ValueError("capabilities and skills mean the same list; give only one of them")
 
-    def called(self, name: str) -> Profile:
-        """The profile for the role with this name."""
+    def to_profile(self, name: str) -> RoleProfile:
+        """Convert this entry to the profile of the role with the given name."""
         members = {**msgspec.structs.asdict(self), "capabilities": self.capabilities or self.skills or ()}
         del members["skills"]
-        return Profile(name, **members)
+        return RoleProfile(name, **members)
 
 
-def read(content: bytes) -> Mapping[str, Profile]:
-    """The roles in a file, by name, in the file's order.
+def parse_profiles(content: bytes) -> Mapping[str, RoleProfile]:
+    """Parse the content of a role file, and return its profiles by name, in the file's order.
 
     Raises:
-        Malformed: it is not YAML, or has the wrong form; the text names every invalid role.
+        Malformed: the content is not YAML, or has the wrong form; the message names every invalid role.
     """
     try:
         document = strict_yaml(text_file.decode(content), "the YAML")
@@ -114,21 +114,21 @@ def read(content: bytes) -> Mapping[str, Profile]:
     roles = document["roles"]
     if not isinstance(roles, dict) or not 0 < len(roles) <= limits.ROLES_MAX:
         raise Malformed(f"roles: expected 1 to {limits.ROLES_MAX} names, each with its profile")
-    if faults := list(_faults(roles)):
-        raise Malformed("; ".join(faults))
-    return {name: _role(body).called(name) for name, body in roles.items()}
+    if errors := list(_find_errors(roles)):
+        raise Malformed("; ".join(errors))
+    return {name: _parse_entry(body).to_profile(name) for name, body in roles.items()}
 
 
-def _faults(roles: Mapping[Any, Any]) -> Iterator[str]:
+def _find_errors(roles: Mapping[Any, Any]) -> Iterator[str]:
     for name, body in roles.items():
         try:
             if not isinstance(name, str):
                 raise ValueError("the name of a role is text; write it in quotes")
             check_names("the name of a role", name)
-            _role(body)
+            _parse_entry(body)
         except (ValueError, msgspec.ValidationError) as error:
             yield f"roles.{str(name)[:80]}: {error}"
 
 
-def _role(body: Any) -> _Role:
-    return msgspec.convert({} if body is None else body, _Role)
+def _parse_entry(body: Any) -> _RoleFileEntry:
+    return msgspec.convert({} if body is None else body, _RoleFileEntry)

@@ -1,4 +1,4 @@
-"""Sinks: the targets of outboxes. A file of JSON lines, or a URL that takes one record per request.
+"""Sinks are the targets of outboxes: a file of JSON lines, or a URL that takes one record per request.
 
 For each record, a sink reports whether it was delivered. If it was not, the sink says whether the cause is the record,
 the license or the sink itself. It never retries and never sleeps; the outbox does.
@@ -16,9 +16,17 @@ from urllib.parse import quote
 from msgspec import field
 
 from cluster.network.outbound import Blocked, Call, Outside, Reply, Unreachable
-from cluster.providers.outbox import DeliveryResult, Held, HoldReason, Outbox, Outgoing, Records, on_behalf_of
-from cluster.providers.system import Host, System, is_http_url
-from cluster.providers.templates import Template
+from cluster.providers.outbox import (
+    DeliveryResult,
+    HoldReason,
+    Outbox,
+    OutgoingRecord,
+    RecordSource,
+    UndeliveredRecord,
+    licensed_project,
+)
+from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
+from cluster.providers.templates import RecordTemplate
 from cluster.runtime.section import NamedFile, NotNegative, SealedFile
 from cluster.storage.append_file import Lines
 
@@ -27,7 +35,7 @@ IN_FLIGHT = 8
 other."""
 TIMEOUT_SECONDS = 10.0
 ANSWER_CHARS = 200
-OF_THE_SINK = frozenset(
+SINK_ERROR_STATUSES = frozenset(
     {
         HTTPStatus.UNAUTHORIZED,
         HTTPStatus.FORBIDDEN,
@@ -39,93 +47,100 @@ OF_THE_SINK = frozenset(
         HTTPStatus.TOO_MANY_REQUESTS,
     }
 )
-"""Refusals that concern the address or the access to it, not the record."""
+"""These statuses concern the sink's address or the access to it, and not the record."""
 
 
-class JsonLines:
-    """One JSON object per line, in a file of the node that leads."""
+class JsonLinesSink:
+    """A sink that appends one JSON object per line to a file on the leader."""
 
-    def __init__(self, where: str, lines: Lines, template: Template) -> None:
-        self.where, self._lines, self._template = where, lines, template
+    def __init__(self, location: str, lines: Lines, template: RecordTemplate) -> None:
+        self.location, self._lines, self._template = location, lines, template
 
-    async def take(self, records: Sequence[Outgoing]) -> DeliveryResult:
-        """As `Sink.take`. All records are written with one sync, or none is."""
+    async def deliver(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:
+        """Append the records to the file with one sync. Either all of them count as delivered, or none does."""
         rendered = [self._template.render(record.document, record.delivery) + b"\n" for record in records]
         try:
             await self._lines.append(b"".join(rendered))
         except OSError as error:
-            return DeliveryResult(trouble=f"{self.where}: {error}")
+            return DeliveryResult(problem=f"{self.location}: {error}")
         return DeliveryResult(delivered=list(records))
 
 
-def _has_it(record: Outgoing, reply: Reply) -> bool:
-    """Whether a 409 is about this record, which the sink has already, and not about another conflict."""
-    said = reply.body.strip().lower()
-    return not said or any(word in said for word in (record.id.lower().encode(), b"already", b"duplicate", b"exists"))
+def _is_duplicate_response(record: OutgoingRecord, reply: Reply) -> bool:
+    """Return whether a 409 response means that the sink already has this record, and not some other conflict."""
+    body = reply.body.strip().lower()
+    return not body or any(word in body for word in (record.id.lower().encode(), b"already", b"duplicate", b"exists"))
 
 
-class Http:
-    """Sends one request per record. ``{project}`` and ``{id}`` in the URL are replaced."""
+class HttpSink:
+    """A sink that sends one HTTP request per record. ``{project}`` and ``{id}`` in the URL are replaced."""
 
     def __init__(
-        self, system: str, outside: Outside, template: Template, *, url: str, method: str, headers: Mapping[str, str]
+        self,
+        system: str,
+        outside: Outside,
+        template: RecordTemplate,
+        *,
+        url: str,
+        method: str,
+        headers: Mapping[str, str],
     ) -> None:
-        self.where = url
+        self.location = url
         self._system, self._outside, self._template = system, outside, template
         self._method, self._headers = method, {"Content-Type": "application/json", **headers}
-        # Where each project has an address of its own, the sink may have deleted one.
-        self._of_the_sink = OF_THE_SINK - ({HTTPStatus.NOT_FOUND} if "{project}" in url else set())
+        # If each project has its own URL, a 404 may mean that the sink has deleted only that project.
+        self._sink_error_statuses = SINK_ERROR_STATUSES - ({HTTPStatus.NOT_FOUND} if "{project}" in url else set())
 
-    async def take(self, records: Sequence[Outgoing]) -> DeliveryResult:
-        """As `Sink.take`."""
-        runs: dict[str, list[Outgoing]] = {}
+    async def deliver(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:
+        """Send the records, several projects at a time, and those of each project one after the other."""
+        groups: dict[str, list[OutgoingRecord]] = {}
         for record in records:
-            runs.setdefault(record.project, []).append(record)
-        taken, waiting = DeliveryResult(), list(runs.values())
-        await asyncio.gather(*(self._send_runs(waiting[lane::IN_FLIGHT], taken) for lane in range(IN_FLIGHT)))
-        return taken
+            groups.setdefault(record.project, []).append(record)
+        result, waiting = DeliveryResult(), list(groups.values())
+        await asyncio.gather(*(self._send_groups(waiting[lane::IN_FLIGHT], result) for lane in range(IN_FLIGHT)))
+        return result
 
-    async def _send_runs(self, runs: Sequence[Sequence[Outgoing]], taken: DeliveryResult) -> None:
-        for run in runs:
-            for record in run:
-                if taken.trouble is not None:
+    async def _send_groups(self, groups: Sequence[Sequence[OutgoingRecord]], result: DeliveryResult) -> None:
+        for group in groups:
+            for record in group:
+                if result.problem is not None:
                     return
-                await self._send(record, taken)
-                if record.project in taken.held:
+                await self._send_record(record, result)
+                if record.project in result.undelivered:
                     break
 
-    async def _send(self, record: Outgoing, taken: DeliveryResult) -> None:
+    async def _send_record(self, record: OutgoingRecord, result: DeliveryResult) -> None:
         try:
-            reply = await self._outside.request(self._call(record))
+            reply = await self._outside.request(self._build_request(record))
         except Blocked as error:
-            taken.held[record.project] = Held(record.seq, HoldReason.BLOCKED, str(error))
+            result.undelivered[record.project] = UndeliveredRecord(record.seq, HoldReason.BLOCKED, str(error))
             return
         except Unreachable as error:
-            taken.trouble = str(error)
+            result.problem = str(error)
             return
         status = reply.status
-        said = f"{status} {reply.body[:ANSWER_CHARS].decode(errors='replace')}".strip()
-        if 200 <= status < 300 or (status == HTTPStatus.CONFLICT and _has_it(record, reply)):
-            taken.delivered.append(record)
-        elif 400 <= status < 500 and status not in self._of_the_sink:
-            taken.held[record.project] = Held(record.seq, HoldReason.REFUSED, said)
+        summary = f"{status} {reply.body[:ANSWER_CHARS].decode(errors='replace')}".strip()
+        if 200 <= status < 300 or (status == HTTPStatus.CONFLICT and _is_duplicate_response(record, reply)):
+            result.delivered.append(record)
+        elif 400 <= status < 500 and status not in self._sink_error_statuses:
+            result.undelivered[record.project] = UndeliveredRecord(record.seq, HoldReason.REFUSED, summary)
         else:
-            taken.trouble = f"{self.where} answered {said}"
+            result.problem = f"{self.location} answered {summary}"
 
-    def _call(self, record: Outgoing) -> Call:
+    def _build_request(self, record: OutgoingRecord) -> Call:
         return Call(
             system=self._system,
             method=self._method,
-            url=self.where.replace("{project}", quote(record.project)).replace("{id}", quote(record.id)),
+            url=self.location.replace("{project}", quote(record.project)).replace("{id}", quote(record.id)),
             body=self._template.render(record.document, record.delivery),
             headers={**self._headers, "Idempotency-Key": record.id},
-            project=on_behalf_of(record.project),
+            project=licensed_project(record.project),
             timeout=TIMEOUT_SECONDS,
         )
 
 
-class Copies(System, frozen=True):
-    """A system that receives a copy of every record of one kind."""
+class SinkSettings(SystemSettings, frozen=True):
+    """The settings of a sink, which receives a copy of every record of one kind."""
 
     path: NamedFile = ""
     """File that records are appended to, one JSON object per line."""
@@ -140,10 +155,10 @@ class Copies(System, frozen=True):
     fields: dict[str, str] = field(default_factory=dict)
     """Maps each field to send to the record's field that fills it; by default, the whole record is sent."""
 
-    records: ClassVar[type[Records]]
+    record_source: ClassVar[type[RecordSource]]
 
     def faults(self) -> Iterator[str]:
-        name = self.records.name
+        name = self.record_source.name
         if self.path and self.url:
             yield f"{name}: set either path or url, not both"
         if self.url and not is_http_url(self.url):
@@ -151,16 +166,19 @@ class Copies(System, frozen=True):
         if self.method not in ("POST", "PUT"):
             yield f"{name}.method: expected POST or PUT, got {self.method[:20]!r}"
         try:
-            Template(self.fields, self.records.members)
+            RecordTemplate(self.fields, self.record_source.field_names)
         except ValueError as error:
             yield f"{name}.fields: {error}"
 
-    def providers(self, host: Host) -> Iterator[Outbox]:
-        records, template = self.records(host.store, host.redact), Template(self.fields, self.records.members)
+    def create_providers(self, host: ProviderContext) -> Iterator[Outbox]:
+        records, template = (
+            self.record_source(host.store, host.redact),
+            RecordTemplate(self.fields, self.record_source.field_names),
+        )
         if self.path:
             lines = host.lines(Path(self.path), self.path_mib << 20)
-            yield Outbox(records, JsonLines(self.path, lines, template), host.store)
+            yield Outbox(records, JsonLinesSink(self.path, lines, template), host.store)
         elif self.url:
             headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
-            http = Http(records.name, host.outside, template, url=self.url, method=self.method, headers=headers)
+            http = HttpSink(records.name, host.outside, template, url=self.url, method=self.method, headers=headers)
             yield Outbox(records, http, host.store)

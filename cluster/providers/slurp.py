@@ -1,4 +1,4 @@
-"""SLURP: sends the record of every accepted submission. It holds references only, never the content of artifacts."""
+"""Sends SLURP the record of every accepted submission. A record refers to artifacts, but never contains them."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import Any, ClassVar
 
-from cluster.providers.outbox import Records
-from cluster.providers.sinks import Copies
+from cluster.providers.outbox import RecordSource
+from cluster.providers.sinks import SinkSettings
 from swoosh import decision
 from swoosh.machine import Applied
 from swoosh.submission import SubmissionRecord
@@ -17,29 +17,29 @@ COUNTED_MAX = 1_000
 seconds."""
 
 
-class Submissions(Records):
-    """The submission records. Each has the number of the WAL record that accepted it."""
+class SubmissionRecordSource(RecordSource):
+    """Reads submission records for the outbox. Each has the sequence number of the WAL record that accepted it."""
 
     name = "slurp"
-    id = "submission_id"
-    members = SubmissionRecord.__struct_fields__
-    texts = ("evidence", "window_id")
+    id_field = "submission_id"
+    field_names = SubmissionRecord.__struct_fields__
+    text_fields = ("evidence", "window_id")
 
-    def waiting(self, project: str, after: int) -> int:
+    def count_after(self, project: str, after: int) -> int:
         return sum(1 for _ in islice(self.store.submissions(project, after), COUNTED_MAX))
 
-    def rows(self, project: str, after: int, limit: int) -> Iterable[tuple[int, bytes]]:
+    def read_rows(self, project: str, after: int, limit: int) -> Iterable[tuple[int, bytes]]:
         return islice(self.store.submissions(project, after), limit)
 
-    def new(self, applied: Applied) -> Iterator[str]:
+    def projects_of_new_records(self, applied: Applied) -> Iterator[str]:
         return (submitted.project for _, submitted in applied.submissions)
 
-    def links(self, document: dict[str, Any], seq: int) -> dict[str, list[str]]:
+    def build_links(self, document: dict[str, Any], seq: int) -> dict[str, list[str]]:
         justified_by = [decision.address(document["decision"]), decision.ucxl_address(document["project"], seq)]
         return {"self": [document["ucxl_address"]], "decision": justified_by}
 
 
-class Slurp(Copies, frozen=True):
+class SlurpSettings(SinkSettings, frozen=True):
     """Where to send the records of submissions: to a file, or to a URL such as SLURP's."""
 
-    records: ClassVar[type[Records]] = Submissions
+    record_source: ClassVar[type[RecordSource]] = SubmissionRecordSource

@@ -1,7 +1,7 @@
-"""Outside systems, each a table of `swoosh.toml`.
+"""The base for the settings of outside systems. Each such system has a table in `swoosh.toml`.
 
-A system is one file in this folder and one row of ``File`` in cluster/config/file.py. Its file has the class of the
-table, which checks what is written there and makes the providers, and everything else that knows the system.
+A system has one module in this package and one field of ``File`` in cluster/config/file.py. The module has the class of
+its table, which validates the settings and creates the providers, and all other code that is specific to the system.
 """
 
 from __future__ import annotations
@@ -25,28 +25,28 @@ A = TypeVar("A")
 B = TypeVar("B")
 
 
-class Files(Protocol):
-    """Opens the files that keys name (cluster/config/files.py). An error names the key."""
+class ConfigFileReader(Protocol):
+    """Reads the files that configuration keys name (see cluster/config/files.py). Its errors name the key."""
 
     @property
     def folder(self) -> Path:
-        """The directory that names are relative to."""
+        """The directory to which file names are relative."""
         ...
 
     def secret(self, key: str, name: str) -> str:
-        """The content of a sealed file."""
+        """Return the decrypted content of the sealed file ``name``, which the configuration key ``key`` names."""
         ...
 
     def read(self, key: str, name: str) -> bytes:
-        """The content of a file that is not sealed."""
+        """Return the content of the plain file ``name``, which the configuration key ``key`` names."""
         ...
 
 
-class Host(NamedTuple):
+class ProviderContext(NamedTuple):
     """What a node passes to its providers.
 
-    ``redact`` is applied to texts that leave. ``license`` is the license file, ``authorities`` a file of certificates
-    to trust in place of the machine's own.
+    ``redact`` removes secrets from texts that are sent out. ``license`` is the license file, and ``authorities`` is a
+    file of certificates to trust in place of the machine's own.
     """
 
     node_id: str
@@ -61,34 +61,34 @@ class Host(NamedTuple):
     folder: OpenFolder = DiskFolder
 
 
-class System(Section, frozen=True):
-    """The table of an outside system. If the table is left out, the system is not used."""
+class SystemSettings(Section, frozen=True):
+    """The configuration table of an outside system. If the table is left out, the system is not used."""
 
     @property
     def urls(self) -> tuple[str, ...]:
-        """The addresses that nodes may reach because of it."""
+        """The URLs that nodes are allowed to contact for this system."""
         url: str = getattr(self, "url", "")
         return (url,) if url else ()
 
-    def notices(self) -> Iterator[str]:
-        """What the operator should read when the node starts."""
+    def startup_warnings(self) -> Iterator[str]:
+        """Yield the warnings about these settings that the operator should see when the node starts."""
         yield from ()
 
-    def providers(self, host: Host) -> Iterator[Provider]:
-        """The providers for this system. The files that the table names are already opened at this point."""
+    def create_providers(self, host: ProviderContext) -> Iterator[Provider]:
+        """Create the providers for this system. The files that the table names must already have been opened."""
         raise NotImplementedError
 
 
-def parsed(place: str, parse: Callable[[A], B], content: A) -> B:
-    """Parse the content of a file. If it is `Malformed`, the error begins with ``place``: the key and the file."""
+def parse_with_location(location: str, parse: Callable[[A], B], content: A) -> B:
+    """Parse the content of a file. Prefix a `Malformed` error with ``location``, which names the key and the file."""
     try:
         return parse(content)
     except Malformed as error:
-        raise Malformed(f"{place}: {error.reason}") from None
+        raise Malformed(f"{location}: {error.reason}") from None
 
 
 def is_http_url(text: str) -> bool:
-    """Whether this is ``http(s)://host[:port][/path]``, without a name, password or fragment."""
+    """Return whether a text has the form ``http(s)://host[:port][/path]``, without a user, password or fragment."""
     try:
         parts = urlsplit(text)
         has_host = bool(parts.hostname) and (parts.port is None or parts.port > 0)

@@ -1,9 +1,9 @@
-"""Templates: which members of a record a sink gets, and under which names.
+"""Templates say which fields of a record a sink gets, and under which names.
 
-A template is a table ``{name at the sink: source}``. A dot in a name creates a nested object. A source is a member of
-the record, ``delivery`` or one of its members, ``record`` for the whole record, or a fixed text after ``=``. An empty
-table sends the whole record, with ``delivery`` beside its members. A source that does not exist is refused at the
-start, so the mistake does not show only at the sink.
+A template is a table ``{name at the sink: source}``. A dot in a name creates a nested object. A source is a field of
+the record, ``delivery`` or one of its fields, ``record`` for the whole record, or a fixed text after ``=``. An empty
+table sends the whole record, with ``delivery`` beside its fields. A source that does not exist is refused when the node
+starts, so the mistake does not show only at the sink.
 """
 
 from __future__ import annotations
@@ -18,27 +18,27 @@ DELIVERY = ("seq", "timestamp", "links", "redacted")
 related records, and the texts that were redacted."""
 
 
-class Template:
-    """One table, checked.
+class RecordTemplate:
+    """A validated mapping from the fields of a record to the JSON object that a sink gets.
 
     Raises:
-        ValueError: it names a source that does not exist, or puts two values in one place.
+        ValueError: the mapping names a source that does not exist, or puts two values in one place.
     """
 
-    def __init__(self, fields: Mapping[str, str], members: Collection[str]) -> None:
-        """``members`` are the members of the record."""
-        known = {"record", "delivery", *members, *(f"delivery.{name}" for name in DELIVERY)}
+    def __init__(self, fields: Mapping[str, str], record_fields: Collection[str]) -> None:
+        """Validate the mapping ``fields`` against ``record_fields``, the names of the fields that a record has."""
+        sources = {"record", "delivery", *record_fields, *(f"delivery.{name}" for name in DELIVERY)}
         for name, source in fields.items():
             if not all(name.split(".")):
                 raise ValueError(f"{name!r} has an empty part")
-            if not source.startswith("=") and source not in known:
-                raise ValueError(f"{name} = {source!r} is not a member; known: {', '.join(sorted(known))}, or =text")
+            if not source.startswith("=") and source not in sources:
+                raise ValueError(f"{name} = {source!r} is not a member; known: {', '.join(sorted(sources))}, or =text")
             if any(other.startswith(f"{name}.") for other in fields):
                 raise ValueError(f"{name} is both a value and an object")
         self._fields = dict(fields)
 
     def render(self, record: Mapping[str, Any], delivery: Mapping[str, Any]) -> bytes:
-        """The bytes for the sink: one JSON object with its members sorted by name, without a line feed."""
+        """Render a record for the sink as one JSON object, with its keys sorted and without a line feed."""
         sources = {**record, "record": record, "delivery": delivery}
         sources.update({f"delivery.{name}": delivery[name] for name in DELIVERY})
         if not self._fields:

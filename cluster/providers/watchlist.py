@@ -1,40 +1,40 @@
-"""Which projects a polling loop checks next. Idle projects take turns, so their number does not add to the cost."""
+"""Chooses which projects a polling loop checks next. Idle projects take turns, so their number adds no cost."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import islice
 
-RESTING_EACH_TURN = 16
+IDLE_PER_PASS = 16
 
 
 class Watchlist:
-    """Active projects, which are checked in every pass, and idle ones, of which each pass checks a few."""
+    """Tracks active projects, which are checked in every pass, and idle projects, of which each pass checks a few."""
 
     def __init__(self) -> None:
-        self._awake: dict[str, None] = {}
-        self._resting: dict[str, None] = {}
+        self._active: dict[str, None] = {}
+        self._idle: dict[str, None] = {}
 
     def __bool__(self) -> bool:
-        return bool(self._awake or self._resting)
+        return bool(self._active or self._idle)
 
-    def wake(self, projects: Iterable[str]) -> None:
+    def mark_active(self, projects: Iterable[str]) -> None:
         """Check these projects in every pass from now on."""
         for project in projects:
-            self._resting.pop(project, None)
-            self._awake[project] = None
+            self._idle.pop(project, None)
+            self._active[project] = None
 
-    def rest(self, project: str) -> None:
+    def mark_idle(self, project: str) -> None:
         """Mark a project as idle. It is still checked now and then, because keys, facts and the time change, too."""
         self.drop(project)
-        self._resting[project] = None
+        self._idle[project] = None
 
     def drop(self, project: str) -> None:
-        """Stop checking a project until `wake` is called for it."""
-        self._awake.pop(project, None)
-        self._resting.pop(project, None)
+        """Stop checking a project until `mark_active` is called for it."""
+        self._active.pop(project, None)
+        self._idle.pop(project, None)
 
-    def turn(self) -> list[str]:
-        """The projects to check in this pass. Those that have been idle longest become active."""
-        self.wake(list(islice(self._resting, RESTING_EACH_TURN)))
-        return list(self._awake)
+    def start_pass(self) -> list[str]:
+        """Return the projects to check in this pass. The projects that have been idle longest become active first."""
+        self.mark_active(list(islice(self._idle, IDLE_PER_PASS)))
+        return list(self._active)

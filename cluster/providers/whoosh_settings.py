@@ -1,4 +1,4 @@
-"""The table ``[whoosh]``: callers and agents that speak WHOOSH's protocol and not SWOOSH's.
+"""The `[whoosh]` table of `swoosh.toml`, for callers and agents that speak WHOOSH's protocol and not SWOOSH's.
 
 Only settings are here. http/access.py decides which callers are accepted, http/whoosh/ handles their requests, and
 providers/agents.py asks agents to fill a council.
@@ -16,8 +16,8 @@ from msgspec.structs import asdict, replace
 
 from cluster.network.outbound import address_of
 from cluster.providers import role_profiles
-from cluster.providers.role_profiles import Profile
-from cluster.providers.system import Files, is_http_url, parsed
+from cluster.providers.role_profiles import RoleProfile
+from cluster.providers.system import ConfigFileReader, is_http_url, parse_with_location
 from cluster.runtime.section import AtLeastOne, Live, NotNegative, SealedFile, Section, opened
 from cluster.security import bearer_tokens
 from cluster.security.bearer_tokens import Access
@@ -83,45 +83,53 @@ class WhooshTable(Section, frozen=True):
             if not re.fullmatch(r"(?:[\w.*-]+|\[[0-9A-Fa-f:.*]+\]):(?:\d{1,5}|\*)", pattern, re.ASCII):
                 yield f"whoosh.agents: expected host:port, * allowed in both, got {pattern[:80]!r}"
         for number, entry in enumerate(self.discover, 1):  # not quoted, since a URL may have a password
-            if not base_of(entry) and not _is_host_and_port(entry):
+            if not parse_base_url(entry) and not _is_host_and_port(entry):
                 yield f"whoosh.discover: entry {number} must be host:port or http(s)://host[:port][/path], without *"
 
-    def load(self, files: Files) -> Whoosh:
+    def load(self, files: ConfigFileReader) -> WhooshSettings:
         """Open and parse the files that the keys name.
 
         Raises:
-            Malformed: a file does not hold what it should; the text begins with the key that names it.
+            Malformed: a file has invalid content; the message begins with the key that names the file.
         """
         table = replace(opened(self, "whoosh", files.folder, files.secret), legacy_url=self.legacy_url.rstrip("/"))
-        tokens = parsed(f"whoosh.tokens: {self.tokens}", bearer_tokens.service_tokens, table.tokens)
+        tokens = parse_with_location(f"whoosh.tokens: {self.tokens}", bearer_tokens.service_tokens, table.tokens)
         keys: tuple[bearer_tokens.JwtKey, ...] = ()
         if self.jwks:
-            keys += parsed(f"whoosh.jwks: {self.jwks}", bearer_tokens.key_set, files.read("whoosh.jwks", self.jwks))
+            keys += parse_with_location(
+                f"whoosh.jwks: {self.jwks}", bearer_tokens.key_set, files.read("whoosh.jwks", self.jwks)
+            )
         if self.jwt_secret:
-            keys += (parsed(f"whoosh.jwt_secret: {self.jwt_secret}", bearer_tokens.shared_secret, table.jwt_secret),)
-        profiles: Mapping[str, Profile] = {}
+            keys += (
+                parse_with_location(
+                    f"whoosh.jwt_secret: {self.jwt_secret}", bearer_tokens.shared_secret, table.jwt_secret
+                ),
+            )
+        profiles: Mapping[str, RoleProfile] = {}
         if self.roles:
-            profiles = parsed(f"whoosh.roles: {self.roles}", role_profiles.read, files.read("whoosh.roles", self.roles))
+            profiles = parse_with_location(
+                f"whoosh.roles: {self.roles}", role_profiles.parse_profiles, files.read("whoosh.roles", self.roles)
+            )
         provider = bearer_tokens.Provider(keys, self.issuer, self.audience)
         access = Access(tokens=tokens, anonymous=frozenset(self.anonymous), provider=provider)
-        return Whoosh(**asdict(table), access=access, profiles=profiles)
+        return WhooshSettings(**asdict(table), access=access, profiles=profiles)
 
 
-class Whoosh(WhooshTable, frozen=True):
-    """The table with its sealed files opened, and what was parsed from its files."""
+class WhooshSettings(WhooshTable, frozen=True):
+    """The `[whoosh]` table with its sealed files opened, and with the tokens, keys and roles parsed from its files."""
 
     access: Access = Access()
     """Which callers are accepted."""
-    profiles: Mapping[str, Profile] = MappingProxyType({})
+    profiles: Mapping[str, RoleProfile] = MappingProxyType({})
     """The roles that this node can describe, by name."""
 
 
-CLOSED = Whoosh()
-"""No caller is accepted, and no agent is asked."""
+CLOSED = WhooshSettings()
+"""With these settings, no caller is accepted and no agent is invited."""
 
 
-def base_of(endpoint: str) -> str | None:
-    """The base URL of an agent's routes, rebuilt from its parts. None if it is not a plain http(s)://host:port/path.
+def parse_base_url(endpoint: str) -> str | None:
+    """Return an agent's base URL, rebuilt from its parts, or None if it is not a plain http(s)://host:port/path.
 
     The address that is checked must be the one that is used, even if another parser would read the text differently.
     """
@@ -138,27 +146,27 @@ def base_of(endpoint: str) -> str | None:
 
 
 def project_name(project_id: str, regions: ProjectRegions) -> str:
-    """The name in the newest request for the project's council, else the one that it was created with, else its id."""
+    """Return the project's name from the newest request for its council, else from its creation, else its id."""
     formations = (regions.council.formation, regions.meta.formation)
     return next((each.project_name for each in formations if each is not None and each.project_name), project_id)
 
 
 def council_address(project_id: str, agent_id: str = "any", role: str = "any", task: str = "council") -> str:
-    """The UCXL address for a council's data. Characters that the address grammar does not allow become hyphens."""
-    agent, part, project, what = (_component(each) for each in (agent_id, role, project_id, task))
+    """Return the UCXL address of a council's data. Characters that an address may not contain become hyphens."""
+    agent, part, project, what = (_sanitize_component(each) for each in (agent_id, role, project_id, task))
     return str(Address(agent, part, project, what, "*^", ""))
 
 
-def _component(text: str) -> str:
+def _sanitize_component(text: str) -> str:
     return "".join(each if each in COMPONENT else "-" for each in text)
 
 
 def _is_host_and_port(text: str) -> bool:
-    return "/" not in text and base_of(f"http://{text}") == f"http://{text.lower()}"
+    return "/" not in text and parse_base_url(f"http://{text}") == f"http://{text.lower()}"
 
 
 def _is_origin(text: str) -> bool:
-    """Whether a browser could send this: no path, no wildcard, lower case, no port that goes without saying."""
+    """Return whether a text is a web origin as browsers send it: lower case, and no path, wildcard or default port."""
     if not is_http_url(text):
         return False
     parts = urlsplit(text)

@@ -22,7 +22,7 @@ import click
 
 from cluster.network.outbound import Unreachable
 from cluster.providers.beats import PHASES
-from cluster.providers.broker import Access, Broker, BrokerConnection
+from cluster.providers.broker import Broker, BrokerAccess, BrokerConnection
 from cluster.providers.nats import Nats
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.process import until_stopped
@@ -233,7 +233,7 @@ async def _say(
     complain: Callable[[str], object],
 ) -> BrokerConnection | None:
     try:
-        if line is None or line.lost is not None:
+        if line is None or line.disconnect_reason is not None:
             line = await broker.connect(url, ("backbeat.status.>",), reverb.hear)
         await line.publish(subject, json.dumps(message).encode(), {})
     except Unreachable as error:
@@ -291,6 +291,6 @@ def main(
 
     It sends a frame for each phase of a beat, and a report for each bar.
     """
-    access = Access(login.read_text(encoding="utf-8-sig") if login else "", str(authorities or ""))
+    access = BrokerAccess(login.read_text(encoding="utf-8-sig") if login else "", str(authorities or ""))
     score = Score(cluster=cluster, tempo_bpm=round(tempo, 1), **how)
     asyncio.run(until_stopped(play(Nats(access), url, score, SystemClock(), beats=beats)))

@@ -18,13 +18,13 @@ from cluster.cli.serve import notices
 from cluster.config import Misconfigured
 from cluster.config.node import NO_READER
 from cluster.node import integrations_setup
-from cluster.providers.archive import Archive
-from cluster.providers.backbeat import Settings
-from cluster.providers.bubble import Bubble
-from cluster.providers.environment import Hook
-from cluster.providers.kaching import Terms
-from cluster.providers.mcp import Server, Servers
-from cluster.providers.slurp import Slurp
+from cluster.providers.archive import ArchiveSettings
+from cluster.providers.backbeat import BackbeatSettings
+from cluster.providers.bubble import BubbleSettings
+from cluster.providers.environment import EffectReceiverSettings
+from cluster.providers.kaching import KachingSettings
+from cluster.providers.mcp import McpServerSettings, McpSettings
+from cluster.providers.slurp import SlurpSettings
 from cluster.providers.whoosh_settings import CLOSED
 from cluster.runtime import exits
 from cluster.runtime.clock import ShiftedClock, SystemClock
@@ -253,7 +253,7 @@ def test_a_running_node_takes_up_live_keys_alone(file: Path) -> None:
     file.write_text(f"{text}\n[whoosh]\ngitea_secret = 'gitea.age'\norigins = ['https://a']\n[bubble]\npath = 'd'\n")
     found = config.load(file, {}, held)
     assert (found.whoosh.gitea_secret, found.systems[4]) == (
-        "between us", Bubble(path=str(file.parent / "d")),
+        "between us", BubbleSettings(path=str(file.parent / "d")),
     )  # fmt: skip
     assert (found.file.http.rate_per_ip, found.whoosh.origins) == (held.file.http.rate_per_ip, ())
     assert config.load(file, {}, found) == found
@@ -317,20 +317,28 @@ token = "token.age"
 
 def test_outside_systems_are_reachable_and_have_a_provider_if_they_are_named(file: Path) -> None:
     none = config.load(file, {})
-    assert none.systems == (Hook(), Terms(), Settings(), Servers(), Bubble(), Slurp(), Archive())
+    assert none.systems == (
+        EffectReceiverSettings(),
+        KachingSettings(),
+        BackbeatSettings(),
+        McpSettings(),
+        BubbleSettings(),
+        SlurpSettings(),
+        ArchiveSettings(),
+    )
     seal_for(file.parent, "token.age", "sesame\n")
     file.write_text(file.read_text() + SYSTEMS)
     found = config.load(file, {"SWOOSH_MCP_INTERVAL_MS": "1000", "SWOOSH_BACKBEAT_AGENT": "choir:1"})
-    search, files = Server("https://search.example/mcp", "sesame"), Server("http://[::1]:8800/")
+    search, files = McpServerSettings("https://search.example/mcp", "sesame"), McpServerSettings("http://[::1]:8800/")
     ca = str(file.parent / "ca.pem")
     assert found.systems == (
-        Hook("https://receiver:9300/hooks", "sesame", every_ms=250),
-        Terms(),
-        Settings("nats://a:4222, tls://b", "lab", "choir:1", credentials="sesame", authorities=ca),
-        Servers(1_000, 2_500, {"search": search, "files": files}),
-        Bubble(path=str(file.parent / "d.jsonl")),
-        Slurp(url="https://s.example/x", token="sesame", fields={"who.by": "submitted_by"}),
-        Archive(),
+        EffectReceiverSettings("https://receiver:9300/hooks", "sesame", every_ms=250),
+        KachingSettings(),
+        BackbeatSettings("nats://a:4222, tls://b", "lab", "choir:1", credentials="sesame", authorities=ca),
+        McpSettings(1_000, 2_500, {"search": search, "files": files}),
+        BubbleSettings(path=str(file.parent / "d.jsonl")),
+        SlurpSettings(url="https://s.example/x", token="sesame", fields={"who.by": "submitted_by"}),
+        ArchiveSettings(),
     )
     named = ["receiver:9300", "a:4222", "b:4222", "search.example:443", "[::1]:8800", "s.example:443"]
     assert integrations_setup.addresses(found) == named
@@ -403,9 +411,9 @@ def test_issues_section_is_read_with_its_secrets(file: Path) -> None:
     file.write_text(text.replace("GitHub", "github"))
     found = config.load(file, {}).issues
     assert (found.secrets["github"], found.label, "between" in repr(found)) == ("between us", "ready", False)
-    assert [found.trusts(*who) for who in (("github", "ada"), ("gitea", "ada"), ("gitea", "BO"), ("gitea", ""))] == [
-        *(True, False, True, False)
-    ]
+    assert [
+        found.trusts_author(*who) for who in (("github", "ada"), ("gitea", "ada"), ("gitea", "BO"), ("gitea", ""))
+    ] == [*(True, False, True, False)]
     with pytest.raises(Misconfigured, match=r"issues\.gitlab_secret: gitlab\.age: .* copy it again from the forge"):
         config.load(file, {"SWOOSH_ISSUES_GITLAB_SECRET": "gitlab.age"})
 

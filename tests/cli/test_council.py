@@ -11,7 +11,7 @@ import msgspec
 import pytest
 from click.testing import Result
 
-from cluster.providers.hmmm_votes import PROPOSAL, is_signed, read
+from cluster.providers.hmmm_votes import PROPOSAL, is_signed, parse_message
 from swoosh.quorum import Vote
 from swoosh.state import Council, as_project
 from tests.cli.conftest import key_file
@@ -55,7 +55,7 @@ async def office(tmp_path: Path) -> AsyncIterator[Office]:
 
 
 def vote_of(line: str) -> Vote:
-    found = read(json.loads(line))
+    found = parse_message(json.loads(line))
     assert isinstance(found, Vote)
     return found
 

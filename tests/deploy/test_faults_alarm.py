@@ -14,10 +14,10 @@ from prometheus_client.parser import text_string_to_metric_families
 from cluster.http.health import gauges
 from cluster.network.outbound import Call, OutboundRules, Reply, Unreachable
 from cluster.node.parts import Pace
-from cluster.providers.bubble import Bubble
+from cluster.providers.bubble import BubbleSettings
 from cluster.providers.policy import PolicyInForce
 from cluster.providers.provider import Provider
-from cluster.providers.system import Host
+from cluster.providers.system import ProviderContext
 from cluster.runtime.randomness import SeededEntropy
 from cluster.shhh.policy import BUILT_IN, decode
 from cluster.shhh.scanner import Scanner
@@ -77,8 +77,8 @@ class DeadSink:
 def providers(host: NodeHost, rules: OutboundRules, store: Store) -> Iterator[Provider]:
     """The policy in force, and an outbox whose sink is dead."""
     yield PolicyInForce(Scanner(BUILT_IN))
-    node = Host("n1", "c", DeadSink(), SeededEntropy(1), store, nothing_redacted)
-    yield from Bubble(url="http://sink.test/records").providers(node)
+    node = ProviderContext("n1", "c", DeadSink(), SeededEntropy(1), store, nothing_redacted)
+    yield from BubbleSettings(url="http://sink.test/records").create_providers(node)
 
 
 @pytest.mark.extended
@@ -99,7 +99,7 @@ def test_neglect_alarms(tmp_path: Path) -> None:
         odd.node.secret_check.scanner.policy = decode({"version": "other"})
         odd.free_bytes = 500 << 20
         group.run_until(lambda: odd.node.disk.free_bytes == odd.free_bytes)
-        group.run_until(lambda: any(each.trouble for each in leader.node.providers))
+        group.run_until(lambda: any(each.problem for each in leader.node.providers))
         wanted = ("BackupOld", "RecordsNotDelivered", "OutsideSystem", "PolicyDiffers", "DiskLow")
         assert_alerts(group.live(), tmp_path, *wanted, "LicenseEnds")
 

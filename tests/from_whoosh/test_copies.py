@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from cluster.from_whoosh.copies import Mirrored, event_of
-from cluster.providers.role_profiles import Profile
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.role_profiles import RoleProfile
+from cluster.providers.whoosh_settings import WhooshSettings
 from swoosh.errors import Malformed
 
-WHOOSH = Whoosh(profiles={"lead": Profile("lead", core=True)})
+WHOOSH = WhooshSettings(profiles={"lead": RoleProfile("lead", core=True)})
 WHERE = {"full_name": "Org/Atlas", "name": "Atlas", "clone_url": "https://git.example/atlas"}
 
 

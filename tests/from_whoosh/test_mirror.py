@@ -12,7 +12,7 @@ from cluster.from_whoosh import legacy, mirror
 from cluster.from_whoosh.legacy import Unread
 from cluster.from_whoosh.mirror import Mirror, Received
 from cluster.from_whoosh.record import Part, Record, nothing_compared
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import WhooshSettings
 from tests.helpers.desk import Desk
 from tests.http.conftest import Serve
 
@@ -26,7 +26,7 @@ async def silent(_: str) -> Any:
 
 @pytest.fixture
 def desk() -> Desk:
-    return Desk(whoosh=Whoosh(legacy_url="http://whoosh"), trusted_proxies=LOCAL)
+    return Desk(whoosh=WhooshSettings(legacy_url="http://whoosh"), trusted_proxies=LOCAL)
 
 
 async def test_the_summary_is_served_by_part(desk: Desk, serve: Serve) -> None:
@@ -78,7 +78,7 @@ async def test_a_full_queue_drops_copies_and_says_so(desk: Desk, serve: Serve, m
 
 
 async def test_copies_come_from_trusted_proxies_and_only_if_there_is_a_whoosh(serve: Serve) -> None:
-    stranger, alone = Desk(whoosh=Whoosh(legacy_url="http://whoosh")), Desk(trusted_proxies=LOCAL)
+    stranger, alone = Desk(whoosh=WhooshSettings(legacy_url="http://whoosh")), Desk(trusted_proxies=LOCAL)
     refused = await (await serve(stranger)).post("/shadow/mirror/api/v1/projects", {})
     assert refused.status == 403 and "http.trusted_proxies" in refused.body["help"]
     unused = await (await serve(alone)).post("/shadow/mirror/api/v1/projects", {})

@@ -20,7 +20,7 @@ from cluster.from_whoosh import golden
 from cluster.from_whoosh.simulated import Behaviour, Whoosh, application
 from cluster.from_whoosh.simulated_records import Event, Records
 from cluster.providers import lenient
-from cluster.providers.whoosh_settings import Whoosh as Settings
+from cluster.providers.whoosh_settings import WhooshSettings as Settings
 from cluster.runtime.clock import SystemClock
 from cluster.security.bearer_tokens import Access
 from swoosh import limits
@@ -164,7 +164,7 @@ async def test_any_name_and_text_is_moved_there_and_back_whole(legacy: Legacy, t
         command = ("whoosh", "import", legacy.url, "--endpoint", cluster.url, "--briefs", folder, "-o", "json")
         done = await legacy.run(*command)
         assert done.exit_code == 0, done.output
-        ids = sorted(map(lenient.project_id, NAMES))
+        ids = sorted(map(lenient.derive_project_id, NAMES))
         assert cluster.projects == sorted(["atlas", *ids])
         assert sorted(each.name for each in folder.iterdir()) == [f"{each}.md" for each in ids]
         assert [each.name for each in tmp_path.iterdir()] == ["briefs"]

@@ -13,7 +13,7 @@ from cluster.cli import main
 from cluster.from_whoosh.calls import Calls
 from cluster.http.members import Report
 from cluster.network.outbound import Unreachable
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import WhooshSettings
 from tests.helpers.desk import Desk
 from tests.http.conftest import Caller, Serve
 
@@ -37,7 +37,7 @@ class Peers:
 
 async def served(serve: Serve, url: str, **others: Calls) -> Caller:
     """A node of a cluster whose rollout was halted. All parts are switched to SWOOSH."""
-    desk = Desk(whoosh=Whoosh(legacy_url=url))
+    desk = Desk(whoosh=WhooshSettings(legacy_url=url))
     desk.does("@cluster", "ROLLOUT_PLANNED", PLAN, by="admin")
     desk.does("@cluster", "ROLLOUT_HALTED", HALT, by="node")
     ask = await serve(desk, Peers(**others))

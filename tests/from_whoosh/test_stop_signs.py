@@ -14,7 +14,7 @@ from cluster.from_whoosh.legacy import Unread
 from cluster.from_whoosh.record import Record
 from cluster.from_whoosh.stop_signs import StopSigns
 from cluster.providers.provider import Leadership
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import ManualClock
 from cluster.security.node_key import NodeKey
 from swoosh.entry import Item
@@ -201,7 +201,7 @@ async def test_only_a_node_with_a_whoosh_watches_for_stop_signs_and_counts_each_
     """The calls of a period are counted by the name of the start, so that a restart brings no old calls back."""
     clock, starts = ManualClock(), set()
     for url, watches in (("", []), ("http://whoosh.example", ["rollout"]), ("http://whoosh.example", ["rollout"])):
-        desk = Desk(clock=clock, whoosh=Whoosh(legacy_url=url))
+        desk = Desk(clock=clock, whoosh=WhooshSettings(legacy_url=url))
         await serve(desk)
         assert [provider.name for provider in desk.plugins[0].providers] == watches
         starts.add(desk.plugins[0].to_whoosh.calls.start)

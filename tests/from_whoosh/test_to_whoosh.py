@@ -15,8 +15,8 @@ from cluster.from_whoosh import to_whoosh
 from cluster.from_whoosh.event import Event
 from cluster.http.whoosh import webhooks
 from cluster.network.outbound import CONNECTIONS_PER_SYSTEM
-from cluster.providers.issue_settings import Issues
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.issue_settings import IssueSettings
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import Access
 from swoosh.machine import Position
 from swoosh.outcome import Code, not_admitted, unknown
@@ -82,7 +82,9 @@ async def legacy() -> AsyncIterator[Legacy]:
 
 def replacing(url: str, **routes: str) -> Desk:
     """A node that replaces the WHOOSH at ``url``, and is licensed."""
-    desk = Desk(whoosh=Whoosh(legacy_url=url, access=Access(anonymous=frozenset({"service", "agent", "developer"}))))
+    desk = Desk(
+        whoosh=WhooshSettings(legacy_url=url, access=Access(anonymous=frozenset({"service", "agent", "developer"})))
+    )
     desk.outbound_rules = type(desk.outbound_rules)(desk.clock, [url.removeprefix("http://")])
     desk.outbound_rules.closed = lambda project: None
     for part, route in routes.items():
@@ -148,7 +150,7 @@ async def test_whoosh_is_told_of_an_event_once_it_is_decided(
     monkeypatch.setattr(webhooks, "RETRY_SECONDS", 0.01)
     monkeypatch.setattr(webhooks, "ANSWER_SECONDS", 0.05)
     desk = replacing(legacy.url)
-    desk.config.issues = Issues(**SECRET_KEYS)
+    desk.config.issues = IssueSettings(**SECRET_KEYS)
     desk.begins("atlas", repository="https://gitea.example/chorus/atlas.git")
     desk.unreadable = not_admitted(Code.NO_LEADER, "no leader is known")
     body, headers = delivery("gitea", Issue("gitea", "mona", "swoosh").opened())

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from cluster.network.outbound import Blocked, Call, Reply
-from cluster.providers.backbeat import PACE_SECONDS, Backbeat, Settings
+from cluster.providers.backbeat import PACE_SECONDS, Backbeat, BackbeatSettings
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.entry import Item
 from swoosh.outcome import Answer
@@ -19,7 +19,7 @@ from tests.helpers.running import turns
 
 URL = "nats://127.0.0.1:4222"
 BEATS, REPORTS, CLAIMS = "backbeat.lab.beat", "backbeat.lab.report", "backbeat.status.swoosh"
-SETTINGS = Settings(URL, "lab", "swoosh", key_header="X-Key", signature_header="X-Signature")
+SETTINGS = BackbeatSettings(URL, "lab", "swoosh", key_header="X-Key", signature_header="X-Signature")
 PACE_MS = round(PACE_SECONDS * 1000)
 TURNS = 12
 """Turns of the event loop after which all tasks wait for the clock again."""

@@ -42,7 +42,7 @@ class MemoryBroker:
     def stop(self) -> None:
         self._up = False
         for line in self.lines:
-            line.lost = "the broker went down"
+            line.disconnect_reason = "the broker went down"
         self.lines.clear()
 
     def start(self) -> None:
@@ -54,14 +54,14 @@ class MemoryLine:
 
     def __init__(self, broker: MemoryBroker, subjects: tuple[str, ...], hear: OnMessage) -> None:
         self._broker, self.subjects, self.hear = broker, subjects, hear
-        self.lost: str | None = None
+        self.disconnect_reason: str | None = None
 
     async def publish(self, subject: str, data: bytes, headers: Mapping[str, str]) -> None:
-        if self.lost is not None:
-            raise Unreachable(self.lost)
+        if self.disconnect_reason is not None:
+            raise Unreachable(self.disconnect_reason)
         self._broker.said.append(Said(subject, data, headers))
 
     async def close(self) -> None:
-        if self.lost is None:
-            self.lost = "closed"
+        if self.disconnect_reason is None:
+            self.disconnect_reason = "closed"
             self._broker.lines.remove(self)

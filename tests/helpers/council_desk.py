@@ -1,6 +1,6 @@
 """A desk with the default windows, and a council of two agents without keys that works in the project `atlas`."""
 
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import SystemClock
 from cluster.security.bearer_tokens import Access
 from swoosh import windows
@@ -32,7 +32,9 @@ class CouncilDesk(Desk):
 
     @classmethod
     def seated(cls, **settings):
-        desk = cls(clock=Tide(), whoosh=Whoosh(access=Access({}, anonymous=frozenset({"admin"}))), settings=settings)
+        desk = cls(
+            clock=Tide(), whoosh=WhooshSettings(access=Access({}, anonymous=frozenset({"admin"}))), settings=settings
+        )
         desk.begins("atlas", "https://git.example/atlas")
         electors = [KEYS[name].principal for name in ("ed", "eli", "eva")]
         roles = {"architect": "ada", "developer": "bo"}
@@ -76,7 +78,7 @@ class CouncilDesk(Desk):
         window = self.regions.execution.active_window_id if is_reverb else current.id
         if not agent:
             return self.does("atlas", transition, inputs or {}, by, window)
-        signed = self.signer.document(
+        signed = self.signer.sign_proposal_document(
             project, transition, inputs, key=f"{transition}:{project.seq}", window_id=window, behalf=f"whoosh:{agent}"
         )
         [outcome] = self._judge(self.admission.proposal(signed, signed_here=True), False)

@@ -25,12 +25,12 @@ from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import Admission
 from cluster.proposals.batch_limit import BatchLimit
 from cluster.proposals.secret_check import SecretCheck
-from cluster.providers.archive import Archive
-from cluster.providers.hmmm_votes import Polled, Votes
-from cluster.providers.issue_settings import NO_SECRETS, Issues
-from cluster.providers.kaching import Terms
+from cluster.providers.archive import ArchiveSettings
+from cluster.providers.hmmm_votes import TallyResult, VoteCollector
+from cluster.providers.issue_settings import NO_SECRETS, IssueSettings
+from cluster.providers.kaching import KachingSettings
 from cluster.providers.provider import NodeSigner
-from cluster.providers.whoosh_settings import CLOSED, Whoosh
+from cluster.providers.whoosh_settings import CLOSED, WhooshSettings
 from cluster.raft.driver import PeerStatus, Role
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.security.node_key import NodeKey
@@ -93,8 +93,8 @@ class Desk:
     rate_per_project: int = 0
     rate_per_ip: int = 0
     trusted_proxies: tuple[str, ...] = ()
-    whoosh: Whoosh = CLOSED
-    issues: Issues = NO_SECRETS
+    whoosh: WhooshSettings = CLOSED
+    issues: IssueSettings = NO_SECRETS
     missing: list[str] = field(default_factory=list)
     caught_up: bool = True
     stale_s: float = 0.0
@@ -124,12 +124,12 @@ class Desk:
             trusted_proxies=tuple(map(ip_network, self.trusted_proxies)),
             whoosh=self.whoosh,
             issues=self.issues,
-            file=SimpleNamespace(http=Http(listen=":0", **rates), kaching=Terms(), archive=Archive()),
+            file=SimpleNamespace(http=Http(listen=":0", **rates), kaching=KachingSettings(), archive=ArchiveSettings()),
         )
         rows = genesis.initial_rows(self.genesis, CHART)
         self.store = Store.create(MemoryKeyValue(), rows, Position(1, 1, 0), {})
         self.machine = Machine(CHART, self.cluster_id, self.store)
-        self.votes = Votes(self.machine)
+        self.votes = VoteCollector(self.machine)
         self.outbound_rules = OutboundRules(self.clock, ())
         self.providers: tuple[Any, ...] = (self.votes,)
         self.admission = Admission(self.machine, insecure=self.insecure)
@@ -202,7 +202,7 @@ class Desk:
     ) -> list[Answer]:
         return await self.submit(items, deadline, dry_run=dry_run, in_turn=in_turn)
 
-    async def poll(self, project: str, vote: Vote | None, deadline: float) -> Polled:
+    async def poll(self, project: str, vote: Vote | None, deadline: float) -> TallyResult:
         return self.unreadable or self.votes.tally(project, vote)
 
     poll_as_leader = poll

@@ -25,7 +25,7 @@ from cluster.network.outbound import Call, OutboundRules, Reply, Unreachable
 from cluster.node.node import Node
 from cluster.node.parts import PACE, Pace, Parts
 from cluster.providers.provider import Provider
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.raft import install
 from cluster.raft.retention import KEEP, Keep
 from cluster.runtime import exits
@@ -93,7 +93,7 @@ class NodeProcess(RaftProcess):
             keep=cluster.keep,
             install_rate=cluster.bytes_per_second,
             outbound=config_of.Outbound(allow=tuple(cluster.reachable)),
-            whoosh=Whoosh(agents=tuple(cluster.agents)),
+            whoosh=WhooshSettings(agents=tuple(cluster.agents)),
         )
         parts = Parts(
             clock=self.clock,

@@ -47,7 +47,7 @@ class Leading:
     def lead(self, term: int = TERM) -> None:
         """A new term begins for this node."""
         key = NodeKey.of(self.solo.keys[self.signer])
-        self.leadership = Leadership(term, self.solo.machine, self.clock, key, self.submit, take_note=self.take_note)
+        self.leadership = Leadership(term, self.solo.machine, self.clock, key, self.submit, enqueue_note=self.take_note)
 
     def commit(self, applied: Applied) -> None:
         self._kept(applied)

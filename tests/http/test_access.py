@@ -16,7 +16,7 @@ from structlog.testing import capture_logs
 
 from cluster.http import responses
 from cluster.http.access import authorise
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import ManualClock
 from cluster.security import bearer_tokens
 from cluster.security.bearer_tokens import Access, Provider
@@ -59,11 +59,13 @@ PROBES = (
 )
 
 
-def whoosh(**more: Any) -> Whoosh:
-    return Whoosh(**{"access": ACCESS, "origins": (BOARD,), **more})
+def whoosh(**more: Any) -> WhooshSettings:
+    return WhooshSettings(**{"access": ACCESS, "origins": (BOARD,), **more})
 
 
-async def serve_probes(serve: Serve, whoosh: Whoosh, routes: Iterable[web.RouteDef] = PROBES, **desk: Any) -> Caller:
+async def serve_probes(
+    serve: Serve, whoosh: WhooshSettings, routes: Iterable[web.RouteDef] = PROBES, **desk: Any
+) -> Caller:
     return await serve(Desk(whoosh=whoosh, **desk), routes=routes)
 
 

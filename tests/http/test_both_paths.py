@@ -16,7 +16,7 @@ from chaos.simulation.http import Connection
 from cluster.http import listener
 from cluster.http.rate import Buckets
 from cluster.http.request import Limits
-from cluster.providers.whoosh_settings import CLOSED, Whoosh
+from cluster.providers.whoosh_settings import CLOSED, WhooshSettings
 from cluster.runtime.clock import ManualClock
 from cluster.security.bearer_tokens import Access
 from cluster.telemetry.metrics import Metrics
@@ -26,7 +26,7 @@ from tests.helpers.desk import Desk
 from tests.helpers.fast_path import record_fast_requests
 from tests.helpers.terminal import port_of
 
-OPEN = Whoosh(access=Access(anonymous=frozenset({"service", "agent"})))
+OPEN = WhooshSettings(access=Access(anonymous=frozenset({"service", "agent"})))
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 BODIES = {
     "new": lambda desk: canonical.encode(desk.created(f"p{desk.machine.position.index}")),

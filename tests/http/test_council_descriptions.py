@@ -3,15 +3,15 @@
 import pytest
 
 from cluster.node.automatic_votes import profiles
-from cluster.providers.agents import Opening, opportunity
-from cluster.providers.role_profiles import Profile
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.agents import FormingCouncil, build_opportunity
+from cluster.providers.role_profiles import RoleProfile
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import Access
 from tests.helpers.charts import released_chart
 from tests.helpers.desk import KEYS, Desk
 from tests.helpers.secrets import CANARY
 
-FILE = {"scribe": Profile("scribe", "Scribe", "Writes it down", capabilities=("prose",))}
+FILE = {"scribe": RoleProfile("scribe", "Scribe", "Writes it down", capabilities=("prose",))}
 SURVEYOR = {"role_name": "surveyor", "agent_name": "Surveyor", "required_skills": ["gis"], "description": "Reads maps"}
 ASKED = {
     "id": "c1",
@@ -25,7 +25,7 @@ ASKED = {
 
 @pytest.fixture
 def desk():
-    return Desk(whoosh=Whoosh(access=Access(anonymous=frozenset({"admin"})), profiles=FILE))
+    return Desk(whoosh=WhooshSettings(access=Access(anonymous=frozenset({"admin"})), profiles=FILE))
 
 
 def offer(desk):
@@ -36,7 +36,7 @@ def offer(desk):
     electors = {"electorate": [KEYS[name].principal for name in ("ed", "eli", "eva")], "threshold": 2}
     desk.does("c1", "COUNCIL_PROFILES_LOADED", inputs | electors, by="node")
     project = desk.machine.project("c1")
-    return opportunity(Opening(project, project.regions, ()), FILE)
+    return build_opportunity(FormingCouncil(project, project.regions, ()), FILE)
 
 
 @pytest.mark.parametrize("route", ["projects", "opportunities/council"])

@@ -29,7 +29,7 @@ async def test_health_shows_the_license_and_problems_of_outside_systems(desk: De
         (lambda project: "license lic is denied"),
         (lambda: 7.5),
     )
-    desk.providers = (SimpleNamespace(name="kaching", trouble="no word"), SimpleNamespace(name="mcp", trouble=None))
+    desk.providers = (SimpleNamespace(name="kaching", problem="no word"), SimpleNamespace(name="mcp", problem=None))
     for _ in range(FAILURES):
         desk.outbound_rules.breaker("kaching", "https://authority.example").failed()
     body = (await ask.get("/health")).body

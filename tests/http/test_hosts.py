@@ -6,7 +6,7 @@ import pytest
 
 from cluster.config.file import Http
 from cluster.http.hosts import is_foreign
-from cluster.providers.issue_settings import Issues
+from cluster.providers.issue_settings import IssueSettings
 from tests.helpers.desk import Desk
 from tests.helpers.issues import SECRET_KEYS, delivery
 from tests.http.conftest import SPEC
@@ -18,7 +18,7 @@ FOREIGN = {"Host": "site.example:8101"}
 
 @pytest.fixture
 def desk():
-    desk = Desk(hosts=HOSTS, issues=Issues(**SECRET_KEYS))
+    desk = Desk(hosts=HOSTS, issues=IssueSettings(**SECRET_KEYS))
     desk.begins("apollo", repository="git@github.example:Chorus/atlas.git")
     return desk
 

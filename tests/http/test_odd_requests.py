@@ -14,7 +14,7 @@ from chaos.simulation.outside_systems import Assets, Ledger
 from cluster.http import parameters
 from cluster.http.connections import listening
 from cluster.http.legacy_proxy import Proxy
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import SystemClock
 from cluster.security.bearer_tokens import ROLES, Access
 from cluster.worker.receive import receiver_app
@@ -67,7 +67,7 @@ Request = tuple[str, str, bytes, Iterable[tuple[str, bytes]]]
 
 @pytest.fixture
 async def ask(serve: Serve) -> Caller:
-    whoosh = Whoosh(access=Access(anonymous=frozenset(ROLES)), rate_per_minute=0)
+    whoosh = WhooshSettings(access=Access(anonymous=frozenset(ROLES)), rate_per_minute=0)
     return await serve(Desk(whoosh=whoosh, trusted_proxies=("127.0.0.0/8",), settings={"window_source": "always_open"}))
 
 

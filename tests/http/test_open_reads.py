@@ -5,7 +5,7 @@ import json
 import pytest
 
 from cluster.cli.inspect import Survey, print_status
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import Access, Caller
 from tests.helpers.desk import Desk
 
@@ -24,7 +24,7 @@ ANONYMOUS = TOKENS._replace(anonymous=frozenset({"agent"}))
     ],
 )
 async def test_status_warns_of_reads_that_are_half_closed(serve, capsys, access, read_tokens, statuses, advice):
-    ask = await serve(Desk(whoosh=Whoosh(access=access), read_tokens=read_tokens))
+    ask = await serve(Desk(whoosh=WhooshSettings(access=access), read_tokens=read_tokens))
     assert [(await ask.get(path)).status for path in ("/api/v1/tasks", "/state")] == statuses
     found = Survey({"n1": (await ask.get("/health")).body}, {})
     capsys.readouterr()

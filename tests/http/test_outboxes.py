@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from cluster.network.outbound import Busy, Call, Outbound, Reply
-from cluster.providers.bubble import Decisions
-from cluster.providers.outbox import DeliveryResult, Outbox, Outgoing
+from cluster.providers.bubble import DecisionRecordSource
+from cluster.providers.outbox import DeliveryResult, Outbox, OutgoingRecord
 from cluster.raft.driver import Role
 from cluster.storage.kv import MemoryKeyValue
 from cluster.storage.store import ORIGIN, Store
@@ -22,9 +22,9 @@ from tests.http.conftest import Caller
 
 
 class NoSink:
-    where = "http://sink.test/records"
+    location = "http://sink.test/records"
 
-    async def take(self, records: Sequence[Outgoing]) -> DeliveryResult:
+    async def deliver(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:
         return DeliveryResult()
 
 
@@ -33,7 +33,7 @@ def outbox(desk: Desk) -> Outbox:
     store = Store.create(MemoryKeyValue(), genesis.initial_rows(desk.genesis, CHART), ORIGIN, {})
     note = PassedOverItem("bubble", "apollo", 7, "root", "422 too long")
     store.commit(Applied(Position(1, 1, 1), notes=(note,)))
-    made = Outbox(Decisions(store, nothing_redacted), NoSink(), store)
+    made = Outbox(DecisionRecordSource(store, nothing_redacted), NoSink(), store)
     desk.providers = (made,)
     return made
 
@@ -42,7 +42,7 @@ async def test_the_leader_shows_waiting_and_skipped_records(outbox: Outbox, ask:
     body = (await ask.get("/outboxes")).body
     assert (body["node"], body["leader"]) == ("n1", "n1")
     shown = body["outboxes"]["bubble"]
-    assert (shown["sink"], shown["backlog"], shown["held"], shown["trouble"]) == (NoSink.where, 0, [], None)
+    assert (shown["sink"], shown["backlog"], shown["held"], shown["trouble"]) == (NoSink.location, 0, [], None)
     assert shown["passed_over"] == [
         {"outbox": "bubble", "project": "apollo", "seq": 7, "by": "root", "reason": "422 too long"}
     ]
@@ -80,7 +80,7 @@ async def test_a_retry_does_not_wait_for_the_end_of_a_pause_that_the_sink_asked_
 
     desk.outbound_rules.allow(["sink.test:80"])
     desk.outbound_rules.closed = lambda project: None
-    outbound, call = Outbound(desk.outbound_rules, send), Call("bubble", "POST", NoSink.where)
+    outbound, call = Outbound(desk.outbound_rules, send), Call("bubble", "POST", NoSink.location)
     with pytest.raises(Busy):
         await outbound.request(call)
     await ask.post("/admin/outbox-retry", desk.order("outbox-retry", to="bubble"))

@@ -297,7 +297,7 @@ async def test_health_shows_the_policy_and_whether_it_matches_the_leader(desk: D
 
 async def test_health_does_not_show_secrets_of_outside_systems(desk: Desk, ask: Caller) -> None:
     class Provider:
-        name, trouble = "environment", f"401 for Bearer {A20}"
+        name, problem = "environment", f"401 for Bearer {A20}"
 
     desk.providers = (Provider(),)
     assert (await ask.get("/health")).body["providers"] == {"environment": "401 for Bearer [REDACTED]"}

@@ -11,8 +11,8 @@ import pytest
 from cluster.agents.forges.webhooks import GitHubWebhooks
 from cluster.http.whoosh import webhooks
 from cluster.network.repositories import place
-from cluster.providers.issue_settings import Issues
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.issue_settings import IssueSettings
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.secret_files import Secret
 from swoosh import limits
 from swoosh.outcome import Code, not_admitted
@@ -182,7 +182,9 @@ async def test_closing_an_issue_keeps_what_a_caller_of_whoosh_has_completed(site
     await site.hears("gitea", issue.opened())
     for step, inputs in (("TASK_CLAIMED", {"agent": "ada", "lease_ms": 60_000}), ("TASK_DONE", {"evidence": "it"})):
         project = desk.machine.project("gitea")
-        signed_step = desk.signer.proposal(project, step, {"task": "issue-12", **inputs}, key=step, behalf="whoosh:ada")
+        signed_step = desk.signer.sign_proposal(
+            project, step, {"task": "issue-12", **inputs}, key=step, behalf="whoosh:ada"
+        )
         await desk.submit([signed_step], 0)
     await site.hears("gitea", issue.closed("mona"))
     assert site.task("gitea").state == "DONE"
@@ -395,7 +397,7 @@ async def test_a_node_without_a_secret_takes_no_webhook(serve: Serve, forge: str
 
 async def test_gitlab_may_sign_with_a_signing_token(serve: Serve) -> None:
     key = b"k" * 32
-    desk = Desk(issues=Issues(gitlab_secret=Secret(f"whsec_{b64encode(key).decode()}"), authors=("lena",)))
+    desk = Desk(issues=IssueSettings(gitlab_secret=Secret(f"whsec_{b64encode(key).decode()}"), authors=("lena",)))
     desk.begins("gitlab", repository="https://gitlab.example/chorus/atlas")
     ask, body = await serve(desk), json.dumps(Issue("gitlab", "lena").opened()).encode()
     for secret, status in ((b"x" * 32, 401), (key, 200), (key, 200)):
@@ -405,7 +407,7 @@ async def test_gitlab_may_sign_with_a_signing_token(serve: Serve) -> None:
 
 
 async def test_both_secrets_of_gitea_count(serve: Serve) -> None:
-    ask = await serve(Desk(whoosh=Whoosh(gitea_secret=Secret("older")), issues=Issues(**SECRET_KEYS)))
+    ask = await serve(Desk(whoosh=WhooshSettings(gitea_secret=Secret("older")), issues=IssueSettings(**SECRET_KEYS)))
     for secret in ("older", SECRETS["gitea"]):
         body, headers = delivery("gitea", Issue("gitea").opened(), secret=secret)
         assert (await ask.post("/webhooks/gitea", body, headers=headers)).status == 200

@@ -543,7 +543,7 @@ def test_many_combining_marks_on_one_letter_are_cut_before_sorting() -> None:
 def test_joiners_stay_where_letters_need_them() -> None:
     word = "می‌خواهم 👩‍💻 HTML‌ها"
     assert lenient.clean(f"{word}\u202e at\u200dlas\u200c") == f"{word} atlas"
-    assert lenient.project_id("می‌خواهم") == lenient.project_id("میخواهم"), "ids are as they were"
+    assert lenient.derive_project_id("می‌خواهم") == lenient.derive_project_id("میخواهم"), "ids are as they were"
 
 
 # --- long texts -------------------------------------------------------------------------------------------------------

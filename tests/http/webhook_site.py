@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from cluster.providers.issue_settings import Issues
-from cluster.providers.role_profiles import Profile
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.issue_settings import IssueSettings
+from cluster.providers.role_profiles import RoleProfile
+from cluster.providers.whoosh_settings import WhooshSettings
 from swoosh.state import BoardTask, ProjectRegions
 from tests.helpers.desk import Desk
 from tests.helpers.issues import SECRET_KEYS, delivery
@@ -45,9 +45,9 @@ class Site:
 
 @pytest.fixture
 async def site(serve: Serve) -> Site:
-    issues = Issues(**SECRET_KEYS, authors=("lena", "github:linus"))
-    profiles = {"lead": Profile("lead", core=True), "scribe": Profile("scribe")}
-    desk = Desk(issues=issues, whoosh=Whoosh(profiles=profiles))
+    issues = IssueSettings(**SECRET_KEYS, authors=("lena", "github:linus"))
+    profiles = {"lead": RoleProfile("lead", core=True), "scribe": RoleProfile("scribe")}
+    desk = Desk(issues=issues, whoosh=WhooshSettings(profiles=profiles))
     for forge in FORGES:
         desk.begins(forge, repository=f"git@{forge}.example:Chorus/atlas.git")
     return Site(desk, await serve(desk))

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from cluster.providers.role_profiles import Profile
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.role_profiles import RoleProfile
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import Access
 from cluster.security.bearer_tokens import Caller as Who
 from swoosh.hashing import digest
@@ -14,11 +14,11 @@ from tests.http.conftest import Caller, Reply
 
 DEV, SERVICE, FLEET, SEVEN = "dev-token", "service-token", "fleet-token", "seven-token"
 PROFILES = {
-    "tech-lead": Profile("tech-lead", "Tech lead", "Owns the plan", capabilities=("architecture",), core=True),
-    "dev": Profile("dev", "Developer", "Builds it", capabilities=("golang",), core=True),
-    "scribe": Profile("scribe", "Scribe", "Writes it down", capabilities=("prose",)),
+    "tech-lead": RoleProfile("tech-lead", "Tech lead", "Owns the plan", capabilities=("architecture",), core=True),
+    "dev": RoleProfile("dev", "Developer", "Builds it", capabilities=("golang",), core=True),
+    "scribe": RoleProfile("scribe", "Scribe", "Writes it down", capabilities=("prose",)),
 }
-WHOOSH = Whoosh(
+WHOOSH = WhooshSettings(
     access=Access(
         {
             DEV: Who("dora", frozenset({"developer"})),

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import WhooshSettings
 from tests.helpers.desk import Desk
 from tests.http.whoosh_callers import FLEET, SERVICE, WHOOSH, bearer
 
@@ -12,7 +12,9 @@ TASK = "atlas.issue-1"
 
 @pytest.fixture
 def desk():
-    desk = Desk(whoosh=Whoosh(access=WHOOSH.access, rate_per_minute=0), settings={"window_source": "always_open"})
+    desk = Desk(
+        whoosh=WhooshSettings(access=WHOOSH.access, rate_per_minute=0), settings={"window_source": "always_open"}
+    )
     desk.begins("atlas", REPOSITORY)
     return desk
 

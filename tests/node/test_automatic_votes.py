@@ -11,7 +11,7 @@ from structlog.testing import capture_logs
 
 from chaos.workload.solo import ELECTORS
 from cluster.node.automatic_votes import LOOK_SECONDS, REPEAT_SECONDS, AutomaticVotes, profiles
-from cluster.providers.hmmm_votes import Polled, Votes
+from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.providers.provider import NodeSigner
 from cluster.security.node_key import NodeKey
 from swoosh.outcome import Code, Refused, not_admitted
@@ -32,9 +32,9 @@ class Hall(Leading):
         super().__init__()
         let_nodes_vote(self.solo)
         self.drive(lambda regions: regions.boot.licensed)
-        self.votes = Votes(self.solo.machine)
+        self.votes = VoteCollector(self.solo.machine)
         self.cast: list[tuple[float, str, Vote]] = []
-        self.polled: Polled | None = None
+        self.polled: TallyResult | None = None
         """The answer to each vote, if the leader does not count them."""
         self.electors = [self.elector(name) for name in NODES]
 
@@ -42,7 +42,7 @@ class Hall(Leading):
         """A node that starts now."""
         signer = NodeSigner(self.solo.machine, self.clock, NodeKey.of(self.solo.keys[name]))
 
-        async def hand(project: str, vote: Vote | None, deadline: float) -> Polled:
+        async def hand(project: str, vote: Vote | None, deadline: float) -> TallyResult:
             assert vote is not None and project == vote.project and deadline > self.clock.monotonic()
             self.cast.append((self.clock.monotonic(), name, vote))
             return self.polled or self.votes.tally(project, vote)

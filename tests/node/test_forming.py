@@ -20,9 +20,9 @@ import pytest
 from cluster.network.outbound import Call, Outbound, Reply
 from cluster.node import automatic_votes
 from cluster.providers import agents, watchlist
-from cluster.providers.agents import Agents
+from cluster.providers.agents import AgentInviter
 from cluster.providers.provider import Provider
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.entry import Item, ProposalItem
 from swoosh.outcome import Accepted, Code, FactAccepted, Refused
@@ -52,8 +52,8 @@ class Crowd:
             self._hear(call)
             return Reply(202, {}, b"{}")
 
-        whoosh = Whoosh(agents=PATTERNS, rebroadcast_seconds=REBROADCAST_S)
-        return [Agents(whoosh, Outbound(rules, send), SeededEntropy(1), nothing_redacted)]
+        whoosh = WhooshSettings(agents=PATTERNS, rebroadcast_seconds=REBROADCAST_S)
+        return [AgentInviter(whoosh, Outbound(rules, send), SeededEntropy(1), nothing_redacted)]
 
     def _hear(self, call: Call) -> None:
         name = (urlsplit(call.url).hostname or "").removesuffix(".agents.test")
@@ -83,7 +83,7 @@ def claim(host: NodeHost, project: str, role: str, agent: str, election: int) ->
     held = node.machine.project(project)
     assert held is not None
     key, behalf = f"legacy:{agent}:{role}:{election}", f"whoosh:{agent}"
-    document = node.signer.document(held, "COUNCIL_ROLE_CLAIMED", inputs, key=key, behalf=behalf)
+    document = node.signer.sign_proposal_document(held, "COUNCIL_ROLE_CLAIMED", inputs, key=key, behalf=behalf)
     return ProposalItem(to_sent(document))
 
 
@@ -104,7 +104,7 @@ def town(seed: int, names: list[str] | None = None) -> Iterator[tuple[Group, Cro
         put(group, leader, group.people.fact_item("license", group.people.machine.cluster_id, body))
         for name in crowd.names:
             told = {"name": name, "endpoint": f"http://{name}.agents.test:9000"}
-            put(group, leader, leader.node.signer.fact("agent", f"whoosh:{name}", told, lives_ms=DAY_MS))
+            put(group, leader, leader.node.signer.sign_fact("agent", f"whoosh:{name}", told, lives_ms=DAY_MS))
         yield group, crowd
 
 
@@ -176,7 +176,7 @@ def test_a_council_forms_if_the_leader_dies_at_any_point_after_the_last_claim(st
 
 
 def test_councils_that_never_form_take_turns_and_delay_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watchlist, "RESTING_EACH_TURN", 1)
+    monkeypatch.setattr(watchlist, "IDLE_PER_PASS", 1)
     forsaken, seconds = [f"forsaken-{number}" for number in range(12)], 4.0
     inputs = {"brief": "a story", "planned_roles": list(ROLES), "formation": {"until_ms": 1}}
     with town(1) as (group, _):
@@ -190,7 +190,7 @@ def test_councils_that_never_form_take_turns_and_delay_no_other(monkeypatch: pyt
         group.loop.run_until_complete(asyncio.sleep(seconds))
         for looks, nodes in ((by_leader, 1), (by_all, 3)):
             assert {call.args[0] for call in looks.call_args_list} == set(forsaken)
-            assert looks.call_count <= nodes * (seconds / agents.LOOK_SECONDS + 1)
-        monkeypatch.setattr(watchlist, "RESTING_EACH_TURN", 0)  # so only its own changes can wake a council
+            assert looks.call_count <= nodes * (seconds / agents.POLL_SECONDS + 1)
+        monkeypatch.setattr(watchlist, "IDLE_PER_PASS", 0)  # so only its own changes can wake a council
         create(group)
         seated(group)

@@ -11,12 +11,12 @@ from cluster import config
 from cluster.config import Config, Misconfigured
 from cluster.network.outbound import Blocked, OutboundRules
 from cluster.node import integrations_setup
-from cluster.providers.kaching import Claims, Kaching, RequestFields, Terms
+from cluster.providers.kaching import ClaimNames, Kaching, KachingSettings, RequestFields
 from cluster.providers.license import LicenseFile
 from cluster.providers.mcp import ToolProbe
 from cluster.providers.policy import PolicyInForce
 from cluster.providers.provider import Provider
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
 from tests.helpers.sealed import seal_for
@@ -81,7 +81,7 @@ def test_the_first_checks_of_tool_servers_are_spread_in_time(file: Path) -> None
 
 
 def test_agents_are_asked_if_whoosh_is_configured(file: Path) -> None:
-    rules, providers = made(replace(config.load(file, {}), whoosh=Whoosh(agents=("*.agents.test:9000",))))
+    rules, providers = made(replace(config.load(file, {}), whoosh=WhooshSettings(agents=("*.agents.test:9000",))))
     assert [each.name for each in providers] == ["license", "agents", "policy", "retention"]
     rules.permit("agents", "http://ada.agents.test:9000/health")
     with pytest.raises(Blocked, match=r"whoosh\.agents"):
@@ -92,10 +92,10 @@ def test_the_configuration_sets_the_names_of_the_authority(file: Path) -> None:
     claims = '[kaching.claims]\nstatus = "state"\nnonce = ""\n'
     names = claims + '[kaching.request]\nnode_id = "node"\n[kaching.statuses]\nok = "active"\n'
     found = config.load(add(file, KACHING + 'path = "/l/{license_id}?full=1"\n' + names), {})
-    (terms,) = (each for each in found.systems if isinstance(each, Terms) and each.url)
-    assert terms.address == "https://Kaching.example/l/CHORUS%2FDEV%201?full=1"
+    (terms,) = (each for each in found.systems if isinstance(each, KachingSettings) and each.url)
+    assert terms.token_url == "https://Kaching.example/l/CHORUS%2FDEV%201?full=1"
     assert (terms.secret, terms.public_key) == ("s3cret", "ab" * 32)
-    assert (terms.claims, terms.request) == (Claims(status="state", nonce=""), RequestFields(node_id="node"))
+    assert (terms.claims, terms.request) == (ClaimNames(status="state", nonce=""), RequestFields(node_id="node"))
     assert terms.statuses == {"ok": "active"}
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from chaos.workload.solo import next_build, next_chart
 from cluster.node.reader import INDEX_WAITERS_MAX, READS_WAITING_MAX
-from cluster.providers.hmmm_votes import Polled
+from cluster.providers.hmmm_votes import TallyResult
 from cluster.runtime.eager import run_eagerly
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import Batch, Family
@@ -108,7 +108,7 @@ def test_an_isolated_leader_gives_no_final_refusal(group: Group) -> None:
 
 
 def test_votes_are_refused_only_because_of_committed_state(group: Group, leader: NodeHost, follower: NodeHost) -> None:
-    def polled(host: NodeHost) -> Polled:
+    def polled(host: NodeHost) -> TallyResult:
         task = group.call(host, host.node.submitter.poll("nowhere", None, host.clock.monotonic() + 0.4))
         group.run_until(task.done)
         return task.result()

@@ -12,7 +12,7 @@ from chaos.workload.solo import key_of
 from cluster import config
 from cluster.config import Config, Misconfigured
 from cluster.node import reload
-from cluster.providers.issue_settings import Issues
+from cluster.providers.issue_settings import IssueSettings
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.file_watch import FileWatch
 from cluster.security.node_key import NodeKey
@@ -100,7 +100,7 @@ def test_a_node_checks_requests_with_what_it_took_up(tmp_path: Path) -> None:
             node.config,
             policy=config.policy(tmp_path / "policy.toml"),
             read_tokens=(Secret("new"),),
-            issues=Issues(github_secret=Secret("new")),
+            issues=IssueSettings(github_secret=Secret("new")),
         )
         taken = [group.call(host, reconfigure(renewed)) for _ in range(2)]
         group.run_until(lambda: all(each.done() for each in taken))

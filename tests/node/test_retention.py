@@ -12,7 +12,7 @@ from cluster.integrity.stored import subject
 from cluster.integrity.verify import examine
 from cluster.providers import remover
 from cluster.providers.archive import Archiver
-from cluster.providers.bubble import Decisions
+from cluster.providers.bubble import DecisionRecordSource
 from cluster.providers.outbox import DeliveryResult, Outbox
 from cluster.providers.remover import Remover
 from cluster.runtime import exits
@@ -27,14 +27,14 @@ PERIOD = 2.0
 
 
 class Sink:
-    where = "the sink"
+    location = "the sink"
 
     def __init__(self):
         self.is_down, self.seqs = False, set()
 
-    async def take(self, records):
+    async def deliver(self, records):
         if self.is_down:
-            return DeliveryResult(trouble="down")
+            return DeliveryResult(problem="down")
         self.seqs |= {record.seq for record in records if record.project == DEFAULT_PROJECT}
         return DeliveryResult(delivered=list(records))
 
@@ -49,7 +49,7 @@ class Site:
 
     def providers(self, host, rules, store):
         archiver = Archiver("/archive", self.folder, host.cluster_id) if self.has_archive else None
-        outbox = Outbox(Decisions(store, lambda texts: (texts, ())), self.sink, store)
+        outbox = Outbox(DecisionRecordSource(store, lambda texts: (texts, ())), self.sink, store)
         return [*filter(None, [archiver]), outbox, Remover(store, archiver, [outbox], lambda: self.missing_sinks)]
 
     @property
@@ -70,7 +70,7 @@ class Site:
         return [json.loads(data)["transition_name"] for data in self.group.records(self.leader.name, project)]
 
     def trouble(self):
-        return "; ".join(filter(None, (each.trouble for each in self.leader.node.providers))) or None
+        return "; ".join(filter(None, (each.problem for each in self.leader.node.providers))) or None
 
     def comes_to_rest(self):
         """Everything has left but the last removals, and the archive is shown to have it."""
@@ -108,7 +108,7 @@ def test_nothing_is_removed_unless_a_period_is_set(site):
 def test_a_project_without_a_period_is_read_neither_whole_nor_again(site, monkeypatch):
     accepted(site.group.propose(site.leader.name, site.group.create("atlas")))
     site.group.run(PERIOD)
-    monkeypatch.setattr(remover, "_project", whole := Mock())
+    monkeypatch.setattr(remover, "_get_project", whole := Mock())
     monkeypatch.setattr(Store, "retention", row := Mock(return_value=Retention()))
     site.group.run(2 * PERIOD)
     assert not (whole.called or row.called)

@@ -14,7 +14,7 @@ import pytest
 
 from chaos.simulation.process import CURRENT, ProcessEnded
 from cluster.network.outbound import OutboundRules
-from cluster.providers.environment import Environments, Hook
+from cluster.providers.environment import EffectReceiverSettings, EnvironmentProvisioner
 from cluster.providers.provider import Provider
 from cluster.runtime import exits
 from cluster.runtime.randomness import SeededEntropy
@@ -152,7 +152,11 @@ def town(seed: int, **how: Any) -> Iterator[Town]:
 
     def providers(host: NodeHost, rules: OutboundRules, store: Store) -> list[Provider]:
         ways[host.name] = Way(site, rules, host.clock, host.cluster.later)
-        return [Environments(Hook(URL), ways[host.name], SeededEntropy(f"{seed}/{host.name}/{host.starts}"))]
+        return [
+            EnvironmentProvisioner(
+                EffectReceiverSettings(URL), ways[host.name], SeededEntropy(f"{seed}/{host.name}/{host.starts}")
+            )
+        ]
 
     with Group(seed, providers=providers, reachable=[ADDRESS], **how) as group:
         made = Town(group, site, ways)

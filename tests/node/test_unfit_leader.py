@@ -29,16 +29,16 @@ class License:
         self._me, self._holders = me, holders
 
     @property
-    def trouble(self) -> str | None:
+    def problem(self) -> str | None:
         return None if self._me in self._holders else "No such file or directory: 'license.json'"
 
-    @trouble.setter
-    def trouble(self, _: str | None) -> None:
+    @problem.setter
+    def problem(self, _: str | None) -> None:
         raise AssertionError("it never fails")
 
     async def run(self, leadership: Leadership) -> None:
         while True:
-            if self.trouble is None:
+            if self.problem is None:
                 body = {"license_id": "l", "status": "active", "valid_until": leadership.now_ms + LIFE_MS}
                 await leadership.observe("license", leadership.registry.cluster_id, body, lives_ms=LIFE_MS)
             await leadership.clock.sleep(1.0)
@@ -85,7 +85,7 @@ def test_a_leader_is_patient_only_while_an_outage_lasts() -> None:
     clock, licensed = ManualClock(), False
     gate: Any = SimpleNamespace(is_active=lambda: licensed)
     disk: Any = SimpleNamespace(is_low=False, is_stalled=False)
-    provider: Any = SimpleNamespace(name="license", trouble="the authority does not answer")
+    provider: Any = SimpleNamespace(name="license", problem="the authority does not answer")
     unfit = UnfitLeader("n1", disk, gate, lambda: [provider], ALL_REACHED, clock)
 
     def led_for() -> float:

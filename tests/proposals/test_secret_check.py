@@ -123,7 +123,7 @@ async def test_a_policy_fact_that_the_cluster_refuses_is_reported() -> None:
     house.provider = PolicyInForce(Scanner(BUILT_IN))
     house.instead = Refused(Code.FACT_REFUSED, ("n1 lacks the role",), CLUSTER)
     await house.run()
-    assert house.provider.trouble == "the cluster refuses the policy fact: n1 lacks the role"
+    assert house.provider.problem == "the cluster refuses the policy fact: n1 lacks the role"
 
 
 def test_facts_of_providers_are_stored_without_secrets(group: Group) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from chaos.workload.solo import ELECTORS, Solo, the_chart
 from cluster.proposals.admission import Admission
-from cluster.providers.hmmm_votes import Tally, Votes, certificate
+from cluster.providers.hmmm_votes import Tally, VoteCollector, build_certificate_inputs
 from swoosh import entry, signing
 from swoosh.entry import FactItem
 from swoosh.outcome import Accepted, FactAccepted, ItemOutcome, Refused
@@ -92,7 +92,7 @@ def test_electorates_and_votes_accept_every_form_of_an_elector(form: str) -> Non
     assert isinstance(house.propose("COUNCIL_PROFILES_LOADED", profiles, "pam"), Accepted)
     assert isinstance(house.propose("COUNCIL_ROLE_CLAIMED", {"role": "lead", "agent": "al"}, "alice"), Accepted)
     solo = house.solo
-    on, gathered = asked(solo.machine), Votes(solo.machine)
+    on, gathered = asked(solo.machine), VoteCollector(solo.machine)
     assert sorted(on.electors) == sorted(solo.principals[name] for name in ELECTORS)
     for name in ELECTORS:
         sign = partial(signing.sign, solo.keys[name])
@@ -100,7 +100,7 @@ def test_electorates_and_votes_accept_every_form_of_an_elector(form: str) -> Non
         assert isinstance(tally, Tally) and tally.became == "counted"
     tally = gathered.tally("default")
     assert isinstance(tally, Tally)
-    inputs = {**certificate(on, list(tally.votes)), "threshold": on.threshold}
+    inputs = {**build_certificate_inputs(on, list(tally.votes)), "threshold": on.threshold}
     assert isinstance(house.propose("COUNCIL_QUORUM_CERT", inputs, "pam"), Accepted)
     held = solo.regions().council.certificate
     assert held is not None and [vote.elector for vote in held.votes] == sorted(on.electors)

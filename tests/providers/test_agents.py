@@ -18,9 +18,15 @@ from chaos.workload.solo import ELECTORS, TERM
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import Call, Outbound, OutboundRules, Reply
 from cluster.providers.agent_discovery import REFRESH_SECONDS, TIMEOUT_SECONDS
-from cluster.providers.agents import HEALTH_LOOKS, LOOK_SECONDS, OFFERS_PER_LOOK, OPEN_PER_AGENT, Agents
-from cluster.providers.role_profiles import Profile
-from cluster.providers.whoosh_settings import Whoosh, base_of
+from cluster.providers.agents import (
+    HEALTH_CHECKS_PER_LIFETIME,
+    OFFERS_PER_POLL,
+    OPEN_PER_AGENT,
+    POLL_SECONDS,
+    AgentInviter,
+)
+from cluster.providers.role_profiles import RoleProfile
+from cluster.providers.whoosh_settings import WhooshSettings, parse_base_url
 from cluster.runtime.randomness import SeededEntropy
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.scanner import Scanner
@@ -30,9 +36,9 @@ from tests.helpers.running import turns
 from tests.helpers.secrets import CANARY
 
 AGAIN_S, LIFE_S = 30, 300
-LOOKS_S = 4 * LOOK_SECONDS
+LOOKS_S = 4 * POLL_SECONDS
 OK = Reply(202, {}, b'{"status":"accepted"}')
-LEAD = Profile("lead", "Tech lead", "Owns the plan", capabilities=("architecture",))
+LEAD = RoleProfile("lead", "Tech lead", "Owns the plan", capabilities=("architecture",))
 
 Behaviour = Callable[[Call], Awaitable[Reply]]
 
@@ -72,7 +78,7 @@ class Street(Leading):
         patterns = ("*.agents.test:9000",)
         rules = OutboundRules(self.clock, ["kaching.test:443"], patterns)
         rules.closed = LicenseGate(self.solo.machine, self.clock).closed
-        whoosh = Whoosh(
+        whoosh = WhooshSettings(
             agents=patterns,
             profiles={"lead": LEAD},
             discover=discover,
@@ -85,7 +91,7 @@ class Street(Leading):
         self.dns: dict[str, list[str] | Exception] = {}
         """The answer for each name. A lookup of any other name hangs."""
         outbound = Outbound(rules, self._send, self._look_up)
-        self.provider = Agents(whoosh, outbound, SeededEntropy(1), Scanner(BUILT_IN).redact)
+        self.provider = AgentInviter(whoosh, outbound, SeededEntropy(1), Scanner(BUILT_IN).redact)
 
     async def _look_up(self, host: str) -> list[str]:
         if host not in self.dns:
@@ -227,7 +233,7 @@ async def test_every_agent_is_asked_at_once_and_then_at_intervals(street: Street
         assert street.hosts() == []
         await street.pass_time(3 * LOOKS_S)
         assert street.hosts() == ["ada", "bob", "cy"]
-    assert street.provider.counts == {"answered": 6} and street.provider.trouble is None
+    assert street.provider.counts == {"answered": 6} and street.provider.problem is None
 
 
 async def test_an_agent_that_registers_later_is_asked_at_once(street: Street) -> None:
@@ -375,29 +381,29 @@ async def test_a_failing_agent_does_not_delay_the_others(street: Street, way: Be
         async with street.running():
             await street.pass_time(AGAIN_S - LOOKS_S)
             assert street.hosts() == ["ada", "bob", "cy"]
-            assert (street.provider.trouble or "").startswith("whoosh:bob: ")
+            assert (street.provider.problem or "").startswith("whoosh:bob: ")
             assert street.provider.counts == {"answered": 2, "failed": 1}
             await street.pass_time(AGAIN_S)
             assert street.hosts() == ["ada", "bob", "cy"]
             del street.doors["bob"]
             await street.pass_time(AGAIN_S)
-            assert street.provider.trouble is None
+            assert street.provider.problem is None
     told = [each["event"] for each in logged if each.get("agent") == "whoosh:bob"]
     assert told == ["agent is not reached", "agent answers again"]
 
 
 async def test_silent_agents_delay_no_other(street: Street) -> None:
-    names = [f"a{number:02}" for number in range(2 * OFFERS_PER_LOOK)]
+    names = [f"a{number:02}" for number in range(2 * OFFERS_PER_POLL)]
     street.register(*names, "zoe")
     street.doors = dict.fromkeys(names, street.is_silent)
     street.form()
     async with street.running():
         await street.pass_time(0)
-        assert street.hosts() == names[:OFFERS_PER_LOOK]
+        assert street.hosts() == names[:OFFERS_PER_POLL]
         await street.pass_time()
-        assert street.hosts() == [*names[OFFERS_PER_LOOK:], "zoe"]
+        assert street.hosts() == [*names[OFFERS_PER_POLL:], "zoe"]
         await street.pass_time(5)
-    assert street.provider.trouble == (
+    assert street.provider.problem == (
         "whoosh:a00: agents at a00.agents.test:9000: TimeoutError no answer within 5 s; and 63 more cannot be reached"
     )
 
@@ -414,7 +420,7 @@ async def test_a_silent_agent_gets_a_limited_number_of_offers_at_once(street: St
 
 async def test_repeated_offers_do_not_crowd_out_first_ones() -> None:
     street = Street("tasks.chorus:9000", again_s=1)
-    street.dns["tasks.chorus"] = addresses = [f"127.0.1.{n}" for n in range(7 * OFFERS_PER_LOOK)]
+    street.dns["tasks.chorus"] = addresses = [f"127.0.1.{n}" for n in range(7 * OFFERS_PER_POLL)]
     street.form()
     await street.run(3)
     assert set(street.hosts()) == set(addresses)
@@ -429,7 +435,7 @@ async def test_agents_are_asked_only_at_allowed_addresses(street: Street) -> Non
         async with street.running():
             await street.pass_time(3 * AGAIN_S)
     assert set(street.hosts()) == {"ada"}
-    assert street.provider.trouble == (
+    assert street.provider.problem == (
         "whoosh:eve: kaching.test:443 matches no address pattern for agents; see whoosh.agents; "
         "and 1 more cannot be reached"
     )
@@ -464,7 +470,7 @@ async def test_agents_are_asked_only_at_allowed_addresses(street: Street) -> Non
     ],
 )
 def test_only_plain_addresses_are_accepted_as_endpoints(endpoint: str, base: str | None) -> None:
-    assert base_of(endpoint) == base
+    assert parse_base_url(endpoint) == base
 
 
 async def test_an_invalid_endpoint_is_reported_and_nothing_is_sent(street: Street) -> None:
@@ -473,7 +479,7 @@ async def test_an_invalid_endpoint_is_reported_and_nothing_is_sent(street: Stree
     async with street.running():
         await street.pass_time(2 * AGAIN_S)
     assert street.asked == []
-    assert street.provider.trouble == "whoosh:ada: its endpoint 'ada:9000' is not http(s)://host:port"
+    assert street.provider.problem == "whoosh:ada: its endpoint 'ada:9000' is not http(s)://host:port"
 
 
 async def test_without_a_license_no_agent_is_asked(street: Street) -> None:
@@ -485,7 +491,7 @@ async def test_without_a_license_no_agent_is_asked(street: Street) -> None:
     async with street.running():
         await street.pass_time(AGAIN_S)
         assert street.asked == []
-        assert "license" in (street.provider.trouble or "")
+        assert "license" in (street.provider.problem or "")
 
 
 # --- leaders come and go ----------------------------------------------------------------------------------------------
@@ -497,11 +503,11 @@ async def test_a_leader_asks_agents_only_after_it_applied_all_committed_entries(
     street.form()
     async with street.running():
         await street.pass_time()
-    assert street.hosts() == ["ada"] and street.provider.trouble
+    assert street.hosts() == ["ada"] and street.provider.problem
     street.lead(TERM + 1)
     async with street.running():
         await street.pass_time(AGAIN_S)
-        assert street.hosts() == [] and street.provider.trouble is None
+        assert street.hosts() == [] and street.provider.problem is None
 
 
 async def test_the_end_of_a_term_cancels_open_requests(street: Street) -> None:
@@ -553,10 +559,10 @@ async def test_an_agent_that_does_not_answer_is_asked_again_and_then_expires(str
     async with street.running():
         await street.pass_time(LIFE_S - LOOKS_S)
         assert street.is_present("ada")
-        assert 4 <= street.looks() <= HEALTH_LOOKS // 3 + 1
+        assert 4 <= street.looks() <= HEALTH_CHECKS_PER_LIFETIME // 3 + 1
         await street.pass_time(2 * LOOKS_S)
         assert not street.is_present("ada")
-        assert street.provider.trouble is None, "an agent that left is no trouble"
+        assert street.provider.problem is None, "an agent that left is no trouble"
         looks = street.looks()
         await street.pass_time(LIFE_S)
         assert street.looks() == looks
@@ -618,10 +624,10 @@ async def test_discovered_agents_come_and_go() -> None:
     street.form()
     async with street.running():
         await street.pass_time()
-        assert street.hosts() == [A, B] and street.provider.trouble.startswith(f"http://{A}:9000: ")
+        assert street.hosts() == [A, B] and street.provider.problem.startswith(f"http://{A}:9000: ")
         street.dns["tasks.chorus"] = [B, C]
         await street.pass_time(REFRESH_S)
-        assert street.hosts() == [C] and street.provider.trouble is None
+        assert street.hosts() == [C] and street.provider.problem is None
         street.register("ada", endpoint=f"http://{A}:9000")
         await street.pass_time(AGAIN_S)
         assert street.hosts() == [B, C], "an address that has left DNS may no longer be called"
@@ -645,11 +651,11 @@ async def test_a_failed_lookup_is_reported_once_and_the_others_go_on(dns, messag
             await street.pass_time(REFRESH_S + TIMEOUT_SECONDS)
             street.form()
             await street.pass_time()
-            assert street.provider.trouble.startswith(f"tasks.chorus:9000: the name {message}")
+            assert street.provider.problem.startswith(f"tasks.chorus:9000: the name {message}")
             assert set(street.hosts()) == still_asked
             street.dns = {"tasks.chorus": [C]}
             await street.pass_time(REFRESH_S)
-            assert street.hosts() == [C] and street.provider.trouble is None
+            assert street.hosts() == [C] and street.provider.problem is None
     assert [each["event"] for each in logged].count("agents cannot be looked up") == 1
 
 
@@ -662,10 +668,10 @@ async def test_nonsense_from_an_agent_is_reported_in_one_line_while_offers_are_s
     street.form("lead")
     async with street.running():
         await street.pass_time()
-        assert street.provider.trouble.endswith("/api/v1/opportunities/council answers 418 I am a teapot")
+        assert street.provider.problem.endswith("/api/v1/opportunities/council answers 418 I am a teapot")
         street.claim("lead", "bob")
         await street.pass_time()
-        assert street.provider.trouble is None
+        assert street.provider.problem is None
 
 
 async def test_without_a_license_no_name_is_looked_up() -> None:
@@ -675,12 +681,12 @@ async def test_without_a_license_no_name_is_looked_up() -> None:
     street.solo.tick(1)
     street.solo.fact("license", street.solo.machine.cluster_id, body)
     await street.run()
-    assert "license" in street.provider.trouble
+    assert "license" in street.provider.problem
 
 
 @pytest.mark.parametrize(
     "entry", ["tasks.chorus", "*.test:80", "a:0", "a:99999", "a:80/x", "ftp://a:80", "u:p@a:80", ""]
 )
 def test_an_entry_that_is_no_address_is_refused(entry: str) -> None:
-    [fault] = Whoosh(discover=("Tasks.stack_chorus:80", "[::1]:80", "https://a.test", entry)).faults()
+    [fault] = WhooshSettings(discover=("Tasks.stack_chorus:80", "[::1]:80", "https://a.test", entry)).faults()
     assert fault.startswith("whoosh.discover: entry 4 must be host:port")

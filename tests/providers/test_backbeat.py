@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from cluster.providers import backbeat
-from cluster.providers.backbeat import CLEAR_SECONDS, LOOK_SECONDS, PAUSE_SECONDS
+from cluster.providers.backbeat import CLOSE_AHEAD_SECONDS, POLL_SECONDS, RECONNECT_SECONDS
 from cluster.providers.beats import PHASES, StatusClaim
 from cluster.standins import backbeat as standin
 from cluster.standins.backbeat import Span
@@ -52,14 +52,14 @@ def report(first: int, last: int, window: str = WINDOW) -> dict[str, Any]:
 
 
 async def test_a_frame_becomes_a_fact_that_is_valid_while_its_window_is_known(band: Band) -> None:
-    assert band.provider.trouble is not None and "no fresh beat" in band.provider.trouble
+    assert band.provider.problem is not None and "no fresh beat" in band.provider.problem
     await band.hear(frame(band, 480))
     (fact,) = band.facts
     assert (fact.kind, fact.subject, fact.gathered_term) == ("beat", "backbeat", 1)
     assert fact.expires_at - fact.observed_at == 2 * BEAT_MS, "two beats at its own tempo"
     assert fact.body["tempo_mbpm"] == 1_000 and fact.body["deadline_at"] == fact.observed_at + THIRD_MS
     await band.pass_ms(100)
-    assert band.provider.trouble is None
+    assert band.provider.problem is None
     assert windows.current(band.solo.machine.registry, band.now_ms) is not None
 
 
@@ -81,7 +81,7 @@ async def test_a_finished_phase_opens_no_window(band: Band) -> None:
     await band.hear(frame(band, 5, "execute", left_ms=-1))
     assert not band.facts and band.provider.counts["late"] == 2
     await band.pass_ms(200)
-    assert band.provider.trouble is not None and "2 late" in band.provider.trouble
+    assert band.provider.problem is not None and "2 late" in band.provider.problem
 
 
 async def test_a_restarted_pulse_is_accepted_after_its_old_count_has_expired(band: Band) -> None:
@@ -193,7 +193,7 @@ def known(body: facts.Beat, left_ms: int) -> Known:
 def test_an_accepted_frame_is_later_or_follows_an_expired_one(
     body: facts.Beat, on_record: facts.Beat, left_ms: int
 ) -> None:
-    reason = backbeat.refusal(body, known(on_record, left_ms), NOW)
+    reason = backbeat.find_drop_reason(body, known(on_record, left_ms), NOW)
     later = (body.beat_index, PHASES.index(body.phase)) > (on_record.beat_index, PHASES.index(on_record.phase))
     assert (reason is None) == (body.deadline_at > NOW and (later or left_ms <= 0))
 
@@ -203,11 +203,11 @@ def test_the_beat_index_only_increases_in_any_order_of_frames(heard: list[facts.
     held: Known | None = None
     positions = []
     for body in heard:
-        if backbeat.refusal(body, held, NOW) is None:
+        if backbeat.find_drop_reason(body, held, NOW) is None:
             held = known(body, 1)
-            positions.append(backbeat.position(body))
+            positions.append(backbeat.beat_position(body))
     assert positions == sorted(set(positions))
-    assert {*positions[-1:]} == {*sorted(backbeat.position(b) for b in heard if b.deadline_at > NOW)[-1:]}
+    assert {*positions[-1:]} == {*sorted(backbeat.beat_position(b) for b in heard if b.deadline_at > NOW)[-1:]}
 
 
 # --- laws of the windows ----------------------------------------------------------------------------------------------
@@ -297,12 +297,12 @@ async def test_a_claim_reports_the_phase_of_most_projects() -> None:
 async def test_the_connection_follows_the_license_gate(band: Band) -> None:
     assert len(band.broker.lines) == 1
     band.gate.closed = "the license of this cluster is denied"
-    await band.pass_ms(round(LOOK_SECONDS * 1000))
-    assert not band.broker.lines and band.provider.trouble == band.gate.closed
+    await band.pass_ms(round(POLL_SECONDS * 1000))
+    assert not band.broker.lines and band.provider.problem == band.gate.closed
     await band.pass_ms(10_000)
     assert not band.broker.lines
     band.gate.closed = None
-    await band.pass_ms(round(PAUSE_SECONDS * 1500))
+    await band.pass_ms(round(RECONNECT_SECONDS * 1500))
     assert len(band.broker.lines) == 1
 
 
@@ -314,11 +314,11 @@ async def test_the_connection_closes_shortly_before_grace_ends() -> None:
     over = band.now_ms + 120_000
     while band.broker.lines:
         await band.pass_ms(50)
-    assert over - CLEAR_SECONDS * 1000 <= band.now_ms < over
+    assert over - CLOSE_AHEAD_SECONDS * 1000 <= band.now_ms < over
     await band.pass_ms(60_000)
     assert not band.broker.lines, "nor is a new one begun"
     band.grant_license(lasts_ms=10**9)
-    await band.pass_ms(round(PAUSE_SECONDS * 1500))
+    await band.pass_ms(round(RECONNECT_SECONDS * 1500))
     assert band.broker.lines
     await band.stop()
 
@@ -336,7 +336,7 @@ async def test_a_blocked_entry_does_not_keep_the_connection_open(band: Band) -> 
     band.stuck = asyncio.Event()
     await band.hear(frame(band, 1))
     band.gate.closed = "over"
-    await band.pass_ms(round(LOOK_SECONDS * 1000))
+    await band.pass_ms(round(POLL_SECONDS * 1000))
     assert not band.broker.lines
 
 
@@ -347,9 +347,9 @@ async def test_the_provider_reconnects_to_a_restarted_broker(band: Band) -> None
     await band.hear(frame(band, 1))
     band.broker.stop()
     await band.pass_ms(5_000)
-    assert band.provider.trouble is not None and "refused" in band.provider.trouble
+    assert band.provider.problem is not None and "refused" in band.provider.problem
     band.broker.start()
-    await band.pass_ms(round(PAUSE_SECONDS * 1500))
+    await band.pass_ms(round(RECONNECT_SECONDS * 1500))
     await band.hear(frame(band, 2))
     assert band.recorded() == [(1, "plan"), (2, "plan")]
 

@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.providers import beats
-from cluster.providers.beats import BarReport, BeatFrame, Legacy
+from cluster.providers.beats import BarReport, BeatFrame, LegacyBeatMessage
 from swoosh import facts
 from swoosh.errors import Malformed
 from swoosh.limits import INTEGER_MAX
@@ -76,16 +76,16 @@ def frames(draw: st.DrawFn) -> dict[str, Any]:
 def test_a_valid_frame_becomes_a_fact_of_integers(frame: dict[str, Any]) -> None:
     found = decode(frame)
     assert isinstance(found, BeatFrame)
-    body = msgspec.to_builtins(found.body())
+    body = msgspec.to_builtins(found.to_fact_body())
     assert not any(isinstance(value, float) for value in body.values())
     assert body["tempo_mbpm"] * 10 == round(frame["tempo_bpm"] * 10) * 1000
     assert body["beat_index"] == frame["beat_index"] and body["window_id"] == frame["window_id"]
-    assert msgspec.convert(body, facts.Beat) == found.body()
+    assert msgspec.convert(body, facts.Beat) == found.to_fact_body()
 
 
 def test_times_are_milliseconds() -> None:
     found = decode(FRAME | {"deadline_at": "2026-01-05T14:00:20.2509+02:00"})
-    assert isinstance(found, BeatFrame) and found.body().deadline_at == 1_767_614_420_250
+    assert isinstance(found, BeatFrame) and found.to_fact_body().deadline_at == 1_767_614_420_250
 
 
 @pytest.mark.parametrize(
@@ -138,7 +138,7 @@ def test_a_frame_that_the_schema_refuses_is_refused(name: str, value: Any) -> No
 def test_a_report_becomes_a_fact() -> None:
     found = decode(REPORT)
     assert isinstance(found, BarReport)
-    assert found.body() == facts.BarReport(
+    assert found.to_fact_body() == facts.BarReport(
         window_id=REPORT["window_id"],
         from_beat=473,
         to_beat=480,
@@ -182,13 +182,13 @@ def test_a_report_that_the_schema_refuses_is_refused(name: str, value: Any) -> N
 
 
 def test_the_old_format_is_recognised() -> None:
-    with pytest.raises(Legacy):
+    with pytest.raises(LegacyBeatMessage):
         decode({"bar": 1, "beat": 2, "tempo": 2})
     others: list[Any] = [{"bar": 1}, {**FRAME, "bar": 1, "beat": 2}, [], "bar beat"]
     for other in others:
         with pytest.raises(Malformed) as refused:
             decode(other)
-        assert not isinstance(refused.value, Legacy)
+        assert not isinstance(refused.value, LegacyBeatMessage)
 
 
 @pytest.mark.extended

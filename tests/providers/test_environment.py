@@ -11,7 +11,12 @@ import pytest
 from chaos.workload.solo import TERM, Solo, the_chart
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import Call, OutboundRules, Reply
-from cluster.providers.environment import FACT_LIFE_MS, LOOKS_UNTIL_BELIEVED, Environments, Hook
+from cluster.providers.environment import (
+    FACT_LIFE_MS,
+    HEALTH_CHANGE_THRESHOLD,
+    EffectReceiverSettings,
+    EnvironmentProvisioner,
+)
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.outcome import Code, not_admitted
 from swoosh.state import Asset
@@ -34,7 +39,7 @@ class House(Leading):
         rules = OutboundRules(self.clock, (ADDRESS,))
         rules.closed = LicenseGate(self.solo.machine, self.clock).closed
         self.way = Way(self.site, rules, self.clock, self.clock.call_later)
-        self.provider = Environments(Hook(URL), self.way, SeededEntropy(1))
+        self.provider = EnvironmentProvisioner(EffectReceiverSettings(URL), self.way, SeededEntropy(1))
 
     def allocated(self, project: str = "default", *names: str) -> None:
         """A licensed project with assets that are not requested yet."""
@@ -96,7 +101,7 @@ async def test_a_requested_asset_is_provisioned_and_the_node_signs_the_receipt(h
     assert asset.state == "CONFIRMED" and asset.receipt.startswith("sha256-")
     assert house.site.effects() == [("default", "vm-1", "provision")]
     assert house.site.ground.standing == {("default", "vm-1")}
-    assert house.provider.trouble is None
+    assert house.provider.problem is None
 
 
 async def test_no_request_is_sent_before_it_is_committed(house: House) -> None:
@@ -131,8 +136,10 @@ async def test_a_receiver_does_nothing_twice_for_a_restored_cluster(house: House
     house.solo.machine.cluster_id = "swoosh-restored"
     await house.run(3.0)
     assert house.asset().state == "REQUESTED"
-    assert f"belongs to cluster {earlier}" in (house.provider.trouble or "")
-    house.provider = Environments(Hook(URL, cluster_id=earlier), house.way, SeededEntropy(1))
+    assert f"belongs to cluster {earlier}" in (house.provider.problem or "")
+    house.provider = EnvironmentProvisioner(
+        EffectReceiverSettings(URL, cluster_id=earlier), house.way, SeededEntropy(1)
+    )
     await house.run(3.0)
     assert house.asset().state == "CONFIRMED"
     assert house.site.effects() == [("default", "vm-1", "provision")]
@@ -143,13 +150,13 @@ async def test_a_call_without_an_answer_is_repeated_unchanged(house: House) -> N
     house.way.delay = lambda call: 4.0  # it arrives; the answer comes too late
     await house.run(12.0)
     assert house.asset().state == "REQUESTED"
-    assert house.provider.trouble is not None and "no answer" in house.provider.trouble
+    assert house.provider.problem is not None and "no answer" in house.provider.problem
     house.way.delay = lambda call: 0.005
     await house.run(40.0, lambda: house.asset().state == "CONFIRMED")
     [(_, *place)] = {(request["effect"], request["term"], request["index"]) for request, _ in house.site.calls}
     assert place == [TERM, house.asset().index] and len(house.site.effects()) == 1
     await house.run(1.0)
-    assert house.provider.trouble is None
+    assert house.provider.problem is None
 
 
 @pytest.mark.parametrize(
@@ -177,7 +184,7 @@ async def test_an_unexpected_answer_is_reported_and_changes_nothing(
     house.way.request = request  # type: ignore[method-assign]
     await house.run(3.0)
     assert house.asset().state == "REQUESTED"
-    assert house.provider.trouble is not None and trouble in house.provider.trouble
+    assert house.provider.problem is not None and trouble in house.provider.problem
 
 
 async def test_an_asset_reverted_during_provisioning_is_removed(house: House) -> None:
@@ -191,10 +198,10 @@ async def test_an_asset_reverted_during_provisioning_is_removed(house: House) ->
         if house.site.calls and not taken_back:
             taken_back = True
             house.revert("vm-1", "down-1")
-        return house.asset().state == "REVERTED" or house.provider.trouble is not None
+        return house.asset().state == "REVERTED" or house.provider.problem is not None
 
     await house.run(5.0, meanwhile)
-    assert house.asset().state == "REVERTED" and house.provider.trouble is None
+    assert house.asset().state == "REVERTED" and house.provider.problem is None
     assert [action for _, _, action in house.site.effects()] == ["provision", "revert"]
 
 
@@ -212,7 +219,7 @@ async def test_a_receiver_that_is_still_working_is_asked_again(house: House) -> 
     await house.run(5.0)
     assert house.asset().state == "REQUESTED"
     assert 3 <= len(asked) <= 6 and len({call.body for call in asked}) == 1
-    assert house.provider.trouble is None
+    assert house.provider.problem is None
     house.way.request = whole  # type: ignore[method-assign]
     await house.run(2.0)
     assert house.asset().state == "CONFIRMED"
@@ -251,8 +258,8 @@ async def test_nothing_is_sent_for_a_project_with_an_expired_license(house: Hous
     house.requested("lyra")
     await house.run(3.0)
     assert {request["project"] for request, _ in house.site.calls} == {"lyra"}
-    assert house.provider.trouble is not None
-    assert "effect of atlas" in house.provider.trouble and "EXPIRED" in house.provider.trouble
+    assert house.provider.problem is not None
+    assert "effect of atlas" in house.provider.problem and "EXPIRED" in house.provider.problem
 
 
 async def test_a_problem_ends_when_another_caller_answers_the_step(house: House) -> None:
@@ -262,14 +269,14 @@ async def test_a_problem_ends_when_another_caller_answers_the_step(house: House)
     troubles: list[str] = []
 
     def by_hand() -> bool:
-        if house.provider.trouble is not None and not troubles:
-            troubles.append(house.provider.trouble)
+        if house.provider.problem is not None and not troubles:
+            troubles.append(house.provider.problem)
             house.must("ENVIRONMENT_EFFECT_CONFIRMED", inputs)
         return False
 
     await house.run(20.0, by_hand)
     assert len(troubles) == 1 and "effect of atlas" in troubles[0]
-    assert house.provider.trouble is None
+    assert house.provider.problem is None
 
 
 # --- capacity and health ----------------------------------------------------------------------------------------------
@@ -297,7 +304,7 @@ async def test_an_invalid_capacity_gives_no_fact(house: House, text: str) -> Non
     house.way.request = request  # type: ignore[method-assign]
     await house.run()
     assert house.said("capacity") == []
-    assert house.provider.trouble is not None and "capacity" in house.provider.trouble
+    assert house.provider.problem is not None and "capacity" in house.provider.problem
 
 
 async def test_a_refused_fact_is_reported_as_a_problem(house: House) -> None:
@@ -305,7 +312,7 @@ async def test_a_refused_fact_is_reported_as_a_problem(house: House) -> None:
     house.allocated()
     house.solo.propose("IDENTITY_REVOKED", {"principal": house.solo.principals["n1"]})
     await house.run()
-    assert house.provider.trouble is not None and "refuses the capacity fact" in house.provider.trouble
+    assert house.provider.problem is not None and "refuses the capacity fact" in house.provider.problem
 
 
 async def test_health_is_checked_only_for_projects_with_assets(house: House) -> None:
@@ -347,7 +354,7 @@ async def test_a_change_of_health_counts_after_several_equal_checks(house: House
     house.standing("atlas")
     await house.run(1.0)
     house.site.ground.faults["atlas", "vm-1"] = ("amber", "u\u0308ber 90\0")  # a fact holds no such text
-    await house.run((LOOKS_UNTIL_BELIEVED - 2) * EVERY)
+    await house.run((HEALTH_CHANGE_THRESHOLD - 2) * EVERY)
     assert house.said("health") == [{"status": "green", "detail": ""}]
     await house.run(3 * EVERY)
     assert house.said("health")[-1] == {"status": "amber", "detail": "\xfcber 90"}

@@ -9,7 +9,7 @@ import pytest
 
 from chaos.workload.solo import ELECTORS, Solo
 from cluster.providers import hmmm_votes
-from cluster.providers.hmmm_votes import LOOK_SECONDS, PROPOSAL, Tally, Votes
+from cluster.providers.hmmm_votes import POLL_SECONDS, PROPOSAL, Tally, VoteCollector
 from swoosh import principal, proposal, signing
 from swoosh.entry import ProposalItem
 from swoosh.errors import Malformed
@@ -29,12 +29,12 @@ def ballot(solo: Solo, name: str, motion: str = APPROVE, *, by: str | None = Non
 class Hall(Leading):
     """A cluster in an election, and what gathers its votes on the node that leads."""
 
-    step = LOOK_SECONDS
+    step = POLL_SECONDS
 
     def __init__(self) -> None:
         super().__init__()
         elected(self.solo)
-        self.votes = self.provider = Votes(self.solo.machine)
+        self.votes = self.provider = VoteCollector(self.solo.machine)
 
     def take(self, vote: Vote) -> str:
         """The result for a vote: a short text, or the code of its refusal."""
@@ -100,7 +100,7 @@ async def test_a_quorum_seats_exactly_the_members_it_signed(hall: Hall) -> None:
     on = asked(hall.solo.machine)
     for name in ("eva", "ed"):
         hall.take(ballot(hall.solo, name))
-    await hall.run(2 * LOOK_SECONDS)
+    await hall.run(2 * POLL_SECONDS)
     (item,) = hall.submitted
     assert isinstance(item, ProposalItem)
     sent = proposal.decode(item.sent)
@@ -112,14 +112,14 @@ async def test_a_quorum_seats_exactly_the_members_it_signed(hall: Hall) -> None:
         ("ed", "eva"), key=lambda name: hall.solo.principals[name]
     )
     assert hall.held() == [], "the election is over"
-    assert hall.votes.trouble is None
+    assert hall.votes.problem is None
 
 
 async def test_a_vote_for_a_seated_council_is_settled_and_one_of_an_older_election_is_stale(hall: Hall) -> None:
     late, others = ballot(hall.solo, "eli"), [ballot(hall.solo, name) for name in ("ed", "eva")]
     for vote in others:
         hall.take(vote)
-    await hall.run(2 * LOOK_SECONDS)
+    await hall.run(2 * POLL_SECONDS)
     assert [hall.take(vote) for vote in (late, *others)] == ["settled"] * 3
     hall.solo.propose("COUNCIL_REELECTION_CALLED", {"reason": "again"}, signer="op")
     assert hall.take(late) == Code.STALE_STATE
@@ -131,12 +131,12 @@ async def test_two_leaders_apply_a_certificate_once(hall: Hall) -> None:
     hall.instead = not_admitted(Code.NO_LEADER, "deposed")
     for vote in votes[:2]:
         hall.take(vote)
-    await hall.run(LOOK_SECONDS)
+    await hall.run(POLL_SECONDS)
     late, hall.instead = hall.submitted[-1], None
-    hall.votes = hall.provider = Votes(hall.solo.machine)
+    hall.votes = hall.provider = VoteCollector(hall.solo.machine)
     for vote in votes:
         hall.take(vote)
-    await hall.run(2 * LOOK_SECONDS)
+    await hall.run(2 * POLL_SECONDS)
     seated = hall.solo.regions().council
     assert seated.phase == "TOOLING_SYNC"
     (answer,) = hall.solo.apply(late).outcomes
@@ -148,12 +148,12 @@ async def test_a_certificate_that_was_not_admitted_is_proposed_again(hall: Hall)
     hall.instead = not_admitted(Code.NO_LEADER, "not now")
     for name in ("ed", "eva"):
         hall.take(ballot(hall.solo, name))
-    await hall.run(3 * LOOK_SECONDS)
+    await hall.run(3 * POLL_SECONDS)
     assert len(hall.submitted) > 1 and hall.phase == "ELECT"
-    assert hall.votes.trouble is not None and "not now" in hall.votes.trouble
+    assert hall.votes.problem is not None and "not now" in hall.votes.problem
     hall.instead = None
-    await hall.run(2 * LOOK_SECONDS)
-    assert hall.phase == "TOOLING_SYNC" and hall.votes.trouble is None
+    await hall.run(2 * POLL_SECONDS)
+    assert hall.phase == "TOOLING_SYNC" and hall.votes.problem is None
 
 
 async def test_a_refused_certificate_is_proposed_again_after_another_vote_or_change(hall: Hall) -> None:
@@ -161,16 +161,16 @@ async def test_a_refused_certificate_is_proposed_again_after_another_vote_or_cha
         hall.take(ballot(hall.solo, name))
     hall.solo.propose("CONTROL_PAUSED", {"reason": "lunch"})
     async with hall.running():
-        await hall.pass_time(5 * LOOK_SECONDS)
+        await hall.pass_time(5 * POLL_SECONDS)
         assert len(hall.submitted) == 1, "the same on the same state is refused again"
-        assert hall.votes.trouble is not None and "paused" in hall.votes.trouble.lower()
+        assert hall.votes.problem is not None and "paused" in hall.votes.problem.lower()
         hall.take(ballot(hall.solo, "eli"))
-        await hall.pass_time(3 * LOOK_SECONDS)
+        await hall.pass_time(3 * POLL_SECONDS)
         assert len(hall.submitted) == 2, "once for each set of votes"
-    await hall.run(3 * LOOK_SECONDS)
+    await hall.run(3 * POLL_SECONDS)
     assert len(hall.submitted) == 3, "and when it leads again: who knows what came of the last"
     hall.solo.propose("CONTROL_RESUMED", {"reason": "after lunch"})
-    await hall.run(2 * LOOK_SECONDS)
+    await hall.run(2 * POLL_SECONDS)
     assert hall.phase == "TOOLING_SYNC"
 
 
@@ -181,10 +181,10 @@ async def test_changed_claims_invalidate_the_votes(hall: Hall) -> None:
     hall.solo.propose("COUNCIL_ROLE_RELEASED", {"role": "lead"}, signer=owner)
     late = ballot(hall.solo, "eva")
     assert hall.take(late) == "counted", "a vote on fewer claims is counted, and seats no member"
-    await hall.run(2 * LOOK_SECONDS)
+    await hall.run(2 * POLL_SECONDS)
     assert hall.held() == ["eva"]
     hall.take(ballot(hall.solo, "eli"))
-    await hall.run(2 * LOOK_SECONDS)
+    await hall.run(2 * POLL_SECONDS)
     assert not hall.submitted, "a role is open"
 
 
@@ -192,25 +192,29 @@ async def test_a_revoked_elector_no_longer_counts(hall: Hall) -> None:
     for name in ("ed", "eva"):
         hall.take(ballot(hall.solo, name))
     hall.solo.propose("IDENTITY_REVOKED", {"principal": hall.solo.principals["ed"]})
-    await hall.run(2 * LOOK_SECONDS)
+    await hall.run(2 * POLL_SECONDS)
     assert (hall.held(), hall.submitted) == (["eva"], [])
 
 
 async def test_votes_to_remove_a_member_are_only_collected(hall: Hall) -> None:
     for name in ("ed", "eva"):
         hall.take(ballot(hall.solo, name))
-    await hall.run(2 * LOOK_SECONDS)
+    await hall.run(2 * POLL_SECONDS)
     before = len(hall.submitted)
     for motion in (REELECT, "eject:lead"):
         assert hall.take(ballot(hall.solo, "ed", motion)) == hall.take(ballot(hall.solo, "eva", motion)) == "counted"
-    await hall.run(2 * LOOK_SECONDS)
+    await hall.run(2 * POLL_SECONDS)
     assert len(hall.submitted) == before and len(hall.held()) == 4
     found = hall.votes.tally(hall.solo.project)
     assert isinstance(found, Tally)
     votes = [vote for vote in found.votes if vote.vote == "eject:lead"]
-    inputs = {**hmmm_votes.certificate(asked(hall.solo.machine, "eject:lead"), votes), "role": "lead", "reason": "gone"}
+    inputs = {
+        **hmmm_votes.build_certificate_inputs(asked(hall.solo.machine, "eject:lead"), votes),
+        "role": "lead",
+        "reason": "gone",
+    }
     assert isinstance(hall.solo.propose("COUNCIL_MEMBER_EJECTED", inputs, signer="pam"), Accepted)
-    await hall.run(2 * LOOK_SECONDS)
+    await hall.run(2 * POLL_SECONDS)
     assert hall.held() == []
 
 
@@ -219,10 +223,13 @@ async def test_votes_to_remove_a_member_are_only_collected(hall: Hall) -> None:
 
 def test_only_messages_with_a_vote_or_a_proposal_are_handled(hall: Hall) -> None:
     vote = ballot(hall.solo, "ed")
-    assert hmmm_votes.read(message(vote, hop_count=3)) == vote
-    assert hmmm_votes.read(message({"transition": "T"}, type=PROPOSAL)) == {"transition": "T"}
-    assert hmmm_votes.read({"type": "hmmm.message", "from": {"agent_id": "a", "role": "b"}, "message": "hm"}) is None
-    assert hmmm_votes.read({"type": "task_claim"}) is None
+    assert hmmm_votes.parse_message(message(vote, hop_count=3)) == vote
+    assert hmmm_votes.parse_message(message({"transition": "T"}, type=PROPOSAL)) == {"transition": "T"}
+    assert (
+        hmmm_votes.parse_message({"type": "hmmm.message", "from": {"agent_id": "a", "role": "b"}, "message": "hm"})
+        is None
+    )
+    assert hmmm_votes.parse_message({"type": "task_claim"}) is None
 
 
 @pytest.mark.parametrize(
@@ -240,4 +247,4 @@ def test_only_messages_with_a_vote_or_a_proposal_are_handled(hall: Hall) -> None
 )
 def test_handled_messages_are_read_strictly(hall: Hall, change: dict[str, Any]) -> None:
     with pytest.raises(Malformed):
-        hmmm_votes.read({**message(ballot(hall.solo, "ed")), **change})
+        hmmm_votes.parse_message({**message(ballot(hall.solo, "ed")), **change})

@@ -18,12 +18,12 @@ from cluster.providers import kaching
 from cluster.providers.kaching import (
     RETRY_SECONDS,
     RETRY_SECONDS_MAX,
-    Claims,
+    ClaimNames,
     Kaching,
-    NoAnswer,
-    Terms,
+    KachingSettings,
+    NoValidToken,
 )
-from cluster.providers.license import LOOK_SECONDS
+from cluster.providers.license import POLL_SECONDS
 from cluster.providers.provider import Leadership
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
@@ -81,8 +81,8 @@ class Office(Leading):
         self.steward = AutomaticProposals(nodes, boots_default=True)
         self.provider = self.another()
 
-    def terms(self, **how: Any) -> Terms:
-        return replace(Terms("http://h", "lic-1", SECRET, self.authority.public_key), **how)
+    def terms(self, **how: Any) -> KachingSettings:
+        return replace(KachingSettings("http://h", "lic-1", SECRET, self.authority.public_key), **how)
 
     def another(self, seed: int = 1, **how: Any) -> Kaching:
         return Kaching(self.terms(**how), "n1", self.line, SeededEntropy(seed))
@@ -114,7 +114,7 @@ def office() -> Office:
 
 async def test_a_token_becomes_a_fact_and_is_not_stored_itself(office: Office) -> None:
     await office.run(5)
-    assert office.license == "ACTIVE" and office.provider.trouble is None
+    assert office.license == "ACTIVE" and office.provider.problem is None
     (fact,) = office.facts
     assert fact.body["status"] == "active" and fact.body["license_id"] == "lic-1"
     assert fact.body["valid_until"] == fact.expires_at == fact.observed_at + LIFE_MS
@@ -140,7 +140,7 @@ async def test_a_license_is_renewed_soon_after_the_machine_slept(office: Office)
     async with office.running():
         await office.pass_time(5)
         office.clock.set_wall(office.clock.wall_us() + 3_000 * 1_000_000)
-        await office.pass_time(LOOK_SECONDS)
+        await office.pass_time(POLL_SECONDS)
         assert len(office.line.calls) == 2
 
 
@@ -169,13 +169,13 @@ async def test_a_new_leader_continues_from_the_stored_fact(office: Office) -> No
 async def test_a_node_that_leads_again_does_not_repeat_its_old_complaints(office: Office) -> None:
     office.authority.change({"outage": "silence"})
     await office.run(1)
-    assert office.provider.trouble is not None
+    assert office.provider.problem is not None
     office.authority.change({"outage": "none"})
     first, office.provider = office.provider, office.another()
     await office.run(5)
     office.provider = first
     await office.run(1)
-    assert first.trouble is None, "the board has a license that another leader fetched"
+    assert first.problem is None, "the board has a license that another leader fetched"
 
 
 async def test_a_license_from_another_source_is_replaced_at_once(office: Office) -> None:
@@ -226,11 +226,11 @@ async def test_a_missing_answer_uses_up_grace_and_then_blocks_outbound_traffic(
             phases.append(office.license)
     assert list(dict.fromkeys(phases)) == ["ACTIVE", "GRACE", "EXPIRED"]
     assert len(office.facts) == 1, "no word is no fact"
-    assert office.provider.trouble is not None and "no valid answer" in office.provider.trouble
-    assert "the license held is active until 2026-01-01T00:01:00.000+00:00" in office.provider.trouble
+    assert office.provider.problem is not None and "no valid answer" in office.provider.problem
+    assert "the license held is active until 2026-01-01T00:01:00.000+00:00" in office.provider.problem
     office.authority.change({"outage": "none", "retry_after_s": 0, "forged": False, "clock_ms": 0})
     await office.run(RETRY_SECONDS_MAX + 5)
-    assert office.license == "ACTIVE" and office.provider.trouble is None
+    assert office.license == "ACTIVE" and office.provider.problem is None
 
 
 async def test_an_outage_after_a_refusal_promises_no_grace_period(office: Office) -> None:
@@ -238,7 +238,7 @@ async def test_an_outage_after_a_refusal_promises_no_grace_period(office: Office
     await office.run(5)
     office.authority.change({"outage": "error"})
     await office.run(10)
-    assert office.provider.trouble.endswith("the license remains suspended")
+    assert office.provider.problem.endswith("the license remains suspended")
 
 
 async def test_the_wait_between_attempts_increases(office: Office) -> None:
@@ -256,8 +256,8 @@ async def test_the_provider_waits_as_long_as_the_authority_asks(office: Office) 
     await office.run(39)
     assert office.asked_at() == [0.0]
     await office.run(5)
-    assert "it is busy" in (office.provider.trouble or "")
-    assert "no license is held" in (office.provider.trouble or "")
+    assert "it is busy" in (office.provider.problem or "")
+    assert "no license is held" in (office.provider.problem or "")
 
 
 async def test_an_open_circuit_breaker_counts_as_a_missing_answer(office: Office) -> None:
@@ -274,18 +274,18 @@ async def test_an_unsigned_refusal_is_not_a_denial(office: Office) -> None:
     await office.run(5)
     office.provider = office.another(secret="wrong")
     await office.run(LIFE_MS / 1000)
-    assert "status 401 without a token, which is not a signed refusal" in (office.provider.trouble or "")
+    assert "status 401 without a token, which is not a signed refusal" in (office.provider.problem or "")
     assert office.license == "GRACE" and office.held.body["status"] == "active"
 
 
 async def test_an_answer_that_could_not_be_stored_is_requested_again(office: Office) -> None:
     office.instead = not_admitted(Code.HALTED, "no majority agrees")
     await office.run(3)
-    assert "could not be recorded" in (office.provider.trouble or "")
-    assert "no majority agrees" in (office.provider.trouble or "")
+    assert "could not be recorded" in (office.provider.problem or "")
+    assert "no majority agrees" in (office.provider.problem or "")
     office.instead = None
     await office.run(10)
-    assert office.license == "ACTIVE" and office.provider.trouble is None
+    assert office.license == "ACTIVE" and office.provider.problem is None
 
 
 # --- a no -------------------------------------------------------------------------------------------------------------
@@ -303,7 +303,7 @@ async def test_a_denial_applies_at_once_and_a_new_license_ends_it(office: Office
             phases.append(office.license)
     assert "GRACE" not in phases
     assert office.clock.monotonic() <= LIFE_MS / 1000 * 2 / 3 + 3, "as soon as it was asked"
-    assert office.provider.trouble == f"license lic-1 is {status}, the authority says"
+    assert office.provider.problem == f"license lic-1 is {status}, the authority says"
     noes = len(office.facts)
     await office.run(60)
     assert len(office.facts) == noes, "a no that is repeated is no news"
@@ -313,7 +313,7 @@ async def test_a_denial_applies_at_once_and_a_new_license_ends_it(office: Office
     assert (office.license, office.held.body["status"]) == ("EXPIRED", status), "silence does not end it"
     office.authority.change({"status": "active", "outage": "none"})
     await office.run(RETRY_SECONDS_MAX + 5)
-    assert office.license == "ACTIVE" and office.provider.trouble is None
+    assert office.license == "ACTIVE" and office.provider.problem is None
 
 
 async def test_grace_starts_once_at_the_end_of_a_license(office: Office) -> None:
@@ -348,7 +348,7 @@ def token(office: Office, *, by: str = "root", header: dict[str, Any] | None = N
 
 def read(office: Office, text: str, **how: Any) -> facts.License:
     reply = Reply(200, {}, msgspec.json.encode({"token": text}))
-    return kaching.answer(office.terms(**how), reply, cluster_id="c", nonce="n", now_ms=NOW)
+    return kaching.parse_token_response(office.terms(**how), reply, cluster_id="c", nonce="n", now_ms=NOW)
 
 
 @pytest.mark.parametrize(
@@ -377,35 +377,35 @@ def read(office: Office, text: str, **how: Any) -> facts.License:
 )
 def test_a_token_must_answer_the_current_request(office: Office, change: dict[str, Any], reason: str) -> None:
     assert read(office, token(office)).status == "active"
-    with pytest.raises(NoAnswer, match=reason):
+    with pytest.raises(NoValidToken, match=reason):
         read(office, token(office, **change))
 
 
 @pytest.mark.parametrize("text", ["", ".", "..", "a.b.c", "é.b.c", "x" * 100_000])
 def test_an_invalid_token_counts_as_a_missing_answer(office: Office, text: str) -> None:
-    with pytest.raises(NoAnswer):
+    with pytest.raises(NoValidToken):
         read(office, text)
 
 
 def test_a_changed_token_is_refused(office: Office) -> None:
     head, body, signature = token(office).split(".")
     forged = base64.urlsafe_b64encode(b'{"status":"active","exp":1900000000}').rstrip(b"=").decode()
-    with pytest.raises(NoAnswer, match="not signed"):
+    with pytest.raises(NoValidToken, match="not signed"):
         read(office, f"{head}.{forged}.{signature}")
-    with pytest.raises(NoAnswer, match="not signed"):
+    with pytest.raises(NoValidToken, match="not signed"):
         read(office, f"{head}.{body}.")
 
 
 @pytest.mark.parametrize("body", [b"", b"null", b"[]", b"{}", b'{"token": 1}', b"\xff", b"<html>"])
 def test_an_answer_without_a_token_counts_as_missing(office: Office, body: bytes) -> None:
     for status in (200, 301, 403, 500):
-        with pytest.raises(NoAnswer, match=f"status {status} without a token"):
-            kaching.answer(office.terms(), Reply(status, {}, body), cluster_id="c", nonce="n", now_ms=NOW)
+        with pytest.raises(NoValidToken, match=f"status {status} without a token"):
+            kaching.parse_token_response(office.terms(), Reply(status, {}, body), cluster_id="c", nonce="n", now_ms=NOW)
 
 
 def test_a_signed_denial_counts_with_any_http_status(office: Office) -> None:
     reply = Reply(403, {}, msgspec.json.encode({"token": token(office, status="denied")}))
-    said = kaching.answer(office.terms(), reply, cluster_id="c", nonce="n", now_ms=NOW)
+    said = kaching.parse_token_response(office.terms(), reply, cluster_id="c", nonce="n", now_ms=NOW)
     assert said.status == "denied"
 
 
@@ -417,9 +417,9 @@ def test_times_may_be_text_and_status_words_can_be_mapped(office: Office) -> Non
 
 
 def test_member_names_are_configurable_and_empty_ones_are_left_out(office: Office) -> None:
-    names = Claims(license_id="", cluster_id="", nonce="", issued_at="", valid_until="until", status="state",
+    names = ClaimNames(license_id="", cluster_id="", nonce="", issued_at="", valid_until="until", status="state",
                    grace_until="", features="", max_nodes="nodes")  # fmt: skip
-    said = kaching.answer(
+    said = kaching.parse_token_response(
         office.terms(claims=names, reply_token=""),
         Reply(200, {}, token(office, nonce="x", sub="x", iat=0, until=1_900_000_000, state="active", nodes=5).encode()),
         cluster_id="c",
@@ -429,9 +429,9 @@ def test_member_names_are_configurable_and_empty_ones_are_left_out(office: Offic
     assert (said.valid_until, said.max_nodes, said.grace_until) == (1_900_000_000_000, 5, 0)
     asked = kaching.RequestFields(cluster_id="cluster", node_id="", nonce="n")
     terms = office.terms(request=asked, secret_header="X-Key", secret_prefix="")
-    call = kaching.question(terms, cluster_id="c", node_id="n1", nonce="1")
+    call = kaching.build_token_request(terms, cluster_id="c", node_id="n1", nonce="1")
     assert canonical.parse(call.body or b"") == {"cluster": "c", "n": "1"}
     assert call.headers["X-Key"] == SECRET and "Authorization" not in call.headers
     assert (call.system, call.method, call.timeout) == ("kaching", "POST", 5.0)
-    bare = kaching.question(replace(terms, secret_header=""), cluster_id="c", node_id="n1", nonce="1")
+    bare = kaching.build_token_request(replace(terms, secret_header=""), cluster_id="c", node_id="n1", nonce="1")
     assert SECRET not in "".join(bare.headers.values())

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from chaos.workload.solo import TERM
-from cluster.providers.license import LIFE_MS, LOOK_SECONDS, LicenseFile
+from cluster.providers.license import LIFE_MS, POLL_SECONDS, LicenseFile
 from swoosh import canonical
 from swoosh.outcome import Code, Refused
 from tests.helpers.leading import Leading
@@ -19,7 +19,7 @@ YEAR_MS = 365 * 24 * 3_600_000
 class Shop(Leading):
     """A file, and the provider that reads it."""
 
-    step = LOOK_SECONDS
+    step = POLL_SECONDS
 
     def __init__(self, path: Path) -> None:
         super().__init__()
@@ -53,7 +53,7 @@ async def test_a_file_created_later_is_found(shop: Shop) -> None:
     await shop.run(10)
     assert not shop.facts
     shop.write()
-    await shop.run(LOOK_SECONDS)
+    await shop.run(POLL_SECONDS)
     assert len(shop.facts) == 1
 
 
@@ -76,11 +76,11 @@ async def test_a_file_with_another_signer_or_subject_gives_no_fact(shop: Shop, c
 
 async def test_the_end_of_a_license_is_announced_a_month_before(shop: Shop) -> None:
     shop.write(lasts_ms=40 * 24 * 3_600_000)
-    await shop.run(LOOK_SECONDS)
-    assert shop.provider.trouble is None
+    await shop.run(POLL_SECONDS)
+    assert shop.provider.problem is None
     shop.write(lasts_ms=20 * 24 * 3_600_000 + 60_000)
-    await shop.run(LOOK_SECONDS)
-    assert shop.provider.trouble == "the license ends in 20 days: swoosh license new"
+    await shop.run(POLL_SECONDS)
+    assert shop.provider.problem == "the license ends in 20 days: swoosh license new"
 
 
 async def test_a_missing_file_is_reported_once(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
@@ -92,11 +92,11 @@ async def test_a_fact_that_the_cluster_refuses_is_reported_once(shop: Shop, caps
     shop.write()
     shop.instead = Refused(Code.UNKNOWN_SIGNER, ("n1 is not registered",), "@cluster")
     await shop.run(20)
-    assert shop.provider.trouble == "the cluster refuses the license fact: n1 is not registered"
+    assert shop.provider.problem == "the cluster refuses the license fact: n1 is not registered"
     assert capsys.readouterr().out.count("license file gives no fact") == 1
     shop.instead = None
-    await shop.run(LOOK_SECONDS)
-    assert shop.provider.trouble is None
+    await shop.run(POLL_SECONDS)
+    assert shop.provider.problem is None
 
 
 async def test_a_file_does_not_replace_a_denial_by_an_authority(shop: Shop) -> None:
@@ -104,7 +104,7 @@ async def test_a_file_does_not_replace_a_denial_by_an_authority(shop: Shop) -> N
     body = {"license_id": "l", "status": "denied", "valid_until": 0}
     shop.solo.fact("license", shop.solo.machine.cluster_id, body)
     await shop.run(10)
-    assert not shop.facts and "said denied" in shop.provider.trouble
+    assert not shop.facts and "said denied" in shop.provider.problem
 
 
 async def test_the_fact_expires_with_the_license(shop: Shop) -> None:

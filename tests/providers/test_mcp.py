@@ -11,7 +11,7 @@ from chaos.workload.solo import TERM
 from cluster.network.outbound import Blocked, Unreachable
 from cluster.providers import mcp
 from cluster.providers.mcp import ToolProbe
-from cluster.providers.mcp_probe import ServerInfo, ToolServer, Unusable
+from cluster.providers.mcp_probe import McpProtocolError, ServerInfo, ToolServer
 from swoosh import facts
 from swoosh.facts import Known
 from swoosh.outcome import Code, Refused, not_admitted
@@ -69,24 +69,26 @@ def bench(monkeypatch: pytest.MonkeyPatch) -> Bench:
 async def test_a_tool_is_green_after_the_whole_dwell_time(bench: Bench) -> None:
     await bench.run(DWELL_S - 1)
     assert not bench.green and bench.board is not None
-    assert bench.provider.trouble == bench.board.body["detail"] != ""
+    assert bench.provider.problem == bench.board.body["detail"] != ""
     await bench.run(DWELL_S - 1)
     assert not bench.green, "who leads anew begins the dwell anew"
     await bench.run(DWELL_S + 1)
-    assert bench.green and bench.provider.trouble is None
+    assert bench.green and bench.provider.problem is None
     body = bench.board.body
     assert facts.Tool(**body) == facts.Tool(True, "1.4.2", "sha256-a", "search", "2026-07-28")
     assert len(bench.facts) == 2
 
 
-@pytest.mark.parametrize("trouble", [Unreachable("mcp at tools.example:80: timed out"), Unusable("HTTP 401"), NEW])
+@pytest.mark.parametrize(
+    "trouble", [Unreachable("mcp at tools.example:80: timed out"), McpProtocolError("HTTP 401"), NEW]
+)
 async def test_a_tool_is_red_after_the_first_probe_that_finds_a_change(bench: Bench, trouble: Answers) -> None:
     await bench.run(DWELL_S + 1)
     assert bench.green
     bench.answers = trouble
     await bench.run(1)
     assert not bench.green and bench.board is not None
-    assert bench.board.body["detail"] == bench.provider.trouble
+    assert bench.board.body["detail"] == bench.provider.problem
     if isinstance(trouble, Exception):
         assert bench.board.body["detail"] == str(trouble)
     bench.answers = OLD
@@ -97,7 +99,7 @@ async def test_a_tool_is_red_after_the_first_probe_that_finds_a_change(bench: Be
 
 
 async def test_an_unstable_server_stays_red_and_does_not_fill_the_log(bench: Bench) -> None:
-    down: list[Answers] = [Unreachable("refused"), Unusable("HTTP 500"), Unreachable("timed out"), NEW]
+    down: list[Answers] = [Unreachable("refused"), McpProtocolError("HTTP 500"), Unreachable("timed out"), NEW]
     bench.soon = [answer for fault in down * 15 for answer in (OLD, OLD, fault)]
     await bench.run(LIFE_S // 2)
     assert bench.looks > LIFE_S // 2 // LOOK_S and not bench.green
@@ -161,7 +163,7 @@ async def test_no_fact_is_reported_while_outbound_traffic_is_blocked(bench: Benc
     await bench.run(DWELL_S + 1)
     bench.answers = Blocked("mcp: the license ran out")
     await bench.run(60)
-    assert bench.green and len(bench.facts) == 2 and bench.provider.trouble == "mcp: the license ran out"
+    assert bench.green and len(bench.facts) == 2 and bench.provider.problem == "mcp: the license ran out"
     await bench.run(LIFE_S)
     assert len(bench.facts) == 2, "it runs out by itself"
     bench.answers = OLD
@@ -181,7 +183,7 @@ async def test_a_fact_that_was_not_admitted_is_reported_again(bench: Bench) -> N
 async def test_a_refused_fact_is_reported_as_a_problem(bench: Bench) -> None:
     bench.instead = Refused(Code.FACT_REFUSED, ("n1 holds no role provider:tool",))
     await bench.run(1)
-    assert bench.provider.trouble is not None and "provider:tool" in bench.provider.trouble
+    assert bench.provider.problem is not None and "provider:tool" in bench.provider.problem
 
 
 async def test_a_fact_is_valid_for_as_many_beats_as_guards_accept_it(bench: Bench) -> None:

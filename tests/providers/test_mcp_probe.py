@@ -10,7 +10,16 @@ from typing import Any
 import pytest
 
 from cluster.network.outbound import Blocked, Call, Reply, Unreachable
-from cluster.providers.mcp_probe import BYTES_MAX, LEGACY, MODERN, ServerInfo, ToolServer, Unusable, probe, tools_hash
+from cluster.providers.mcp_probe import (
+    BYTES_MAX,
+    LEGACY,
+    MODERN,
+    McpProtocolError,
+    ServerInfo,
+    ToolServer,
+    probe,
+    tools_hash,
+)
 from cluster.runtime.clock import ManualClock
 
 SERVER = ToolServer("search", "http://tools.example/mcp", token="secret-token", timeout=5.0)
@@ -101,7 +110,7 @@ async def look(**says: Say | Exception) -> tuple[ServerInfo, Scripted]:
 
 async def refused(**says: Say | Exception) -> tuple[str, Scripted]:
     server = Scripted(ManualClock(), **says)
-    with pytest.raises(Unusable) as complaint:
+    with pytest.raises(McpProtocolError) as complaint:
         await probe(SERVER, server, server.clock)
     assert "secret-token" not in str(complaint.value)
     return str(complaint.value), server
@@ -155,11 +164,11 @@ async def test_a_probe_has_one_deadline_for_all_requests() -> None:
         return result(tools=[], nextCursor="2")(call)
 
     server = Scripted(clock, server__discover=slow, initialize=slow)
-    with pytest.raises(Unusable):
+    with pytest.raises(McpProtocolError):
         await probe(SERVER, server, clock)
     assert [call.timeout for call in server.calls] == [5.0, 3.0]
     late = Scripted(clock, tools__list=too_slow)
-    with pytest.raises(Unusable, match="more than 5 s"):
+    with pytest.raises(McpProtocolError, match="more than 5 s"):
         await probe(SERVER, late, clock)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.network.outbound import Http, Outbound, OutboundRules, address_of
-from cluster.providers.mcp_probe import LEGACY, MODERN, ServerInfo, ToolServer, Unusable, probe
+from cluster.providers.mcp_probe import LEGACY, MODERN, McpProtocolError, ServerInfo, ToolServer, probe
 from cluster.runtime.clock import SystemClock
 from tests.helpers.toolserver import of_era, search_server, serving
 
@@ -41,5 +41,5 @@ async def test_a_server_that_needs_a_token_is_reachable_only_with_it(era: str) -
     async with serving(of_era(search_server(token="open sesame").streamable_http_app(), era)) as url:
         assert (await look(url, "open sesame")).name == "search"
         for wrong in ("", "guess"):
-            with pytest.raises(Unusable, match="401: its token is missing or not accepted"):
+            with pytest.raises(McpProtocolError, match="401: its token is missing or not accepted"):
                 await look(url, wrong)

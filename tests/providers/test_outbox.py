@@ -18,10 +18,10 @@ import pytest
 from chaos.workload.solo import TERM
 from cluster.network.outbound import Blocked, Call, Reply, Unreachable
 from cluster.node.leader_work import LeaderWork
-from cluster.providers.bubble import Bubble
-from cluster.providers.outbox import NOTE_SECONDS, ROUND_RECORDS, UNNOTED_MAX
-from cluster.providers.slurp import Slurp
-from cluster.providers.system import Host
+from cluster.providers.bubble import BubbleSettings
+from cluster.providers.outbox import COMMIT_SECONDS, ROUND_RECORDS, UNCOMMITTED_MAX
+from cluster.providers.slurp import SlurpSettings
+from cluster.providers.system import ProviderContext
 from cluster.runtime.exits import Redact
 from cluster.runtime.randomness import SeededEntropy
 from cluster.storage.append_file import MemoryLines
@@ -86,10 +86,10 @@ class Works(Leading):
         self.notes: list[Note] = []
         self.leads = True
         self.outside, self.lines = Outside(), MemoryLines()
-        node = Host(
+        node = ProviderContext(
             "n1", "c", self.outside, SeededEntropy(1), self.store, redact, lines=lambda path, bytes_max: self.lines
         )
-        (self.provider,) = (Slurp if slurp else Bubble)(**{"url": URL} | sink).providers(node)
+        (self.provider,) = (SlurpSettings if slurp else BubbleSettings)(**{"url": URL} | sink).create_providers(node)
 
     def commit(self, applied: Applied) -> None:
         self.store.commit(applied)
@@ -127,7 +127,7 @@ async def test_every_decision_record_arrives_once_in_order_with_its_id_as_key(wo
     async with works.running():
         await works.pass_time(1)
         works.toggle("gemini", 3)
-        await works.pass_time(NOTE_SECONDS)
+        await works.pass_time(COMMIT_SECONDS)
     assert works.outside.of("apollo") == list(range(1, 7))
     assert works.outside.of("gemini") == list(range(1, 5))
     ids = [each["dr_id"] for each in works.outside.documents()]
@@ -167,7 +167,7 @@ async def test_every_submission_arrives_and_links_to_its_decision() -> None:
     async with works.running():
         await works.pass_time(1)
         works.drive(lambda regions: len(regions.execution.submissions) == 2)
-        await works.pass_time(NOTE_SECONDS)
+        await works.pass_time(COMMIT_SECONDS)
     found = works.outside.documents()
     assert [each["project"] for each in found] == ["apollo", "apollo"]
     for document, call in zip(found, works.outside.taken, strict=True):
@@ -227,13 +227,13 @@ async def test_delivery_is_retried_until_the_sink_returns(works: Works) -> None:
     works.outside.answer = away
     async with works.running():
         await works.pass_time(30)
-        assert works.provider.trouble == "nobody there"
+        assert works.provider.problem == "nobody there"
         assert 5 <= works.outside.calls <= 15, "ever more slowly, and not too slowly"
         assert works.provider.gauges(works.clock.wall_us())["oldest_s"] > 29
         works.outside.answer = lambda call: 200
         await works.pass_time(6)
         assert works.outside.of("apollo") == [1]
-        assert works.provider.trouble is None
+        assert works.provider.problem is None
 
 
 async def test_work_that_begins_anew_during_a_delivery_delivers_the_rest(works: Works) -> None:
@@ -291,8 +291,8 @@ async def test_a_refusal_of_the_request_itself_blocks_all_projects(works: Works,
     works.outside.answer = lambda call: status
     async with works.running():
         await works.pass_time(5)
-        assert works.provider.document(0)["held"] == []
-        assert str(status) in (works.provider.trouble or "")
+        assert works.provider.build_status(0)["held"] == []
+        assert str(status) in (works.provider.problem or "")
 
 
 async def test_a_project_that_the_sink_has_deleted_does_not_block_others() -> None:
@@ -301,7 +301,7 @@ async def test_a_project_that_the_sink_has_deleted_does_not_block_others() -> No
     works.outside.answer = lambda call: 404 if call.url.endswith("apollo") else 200
     async with works.running():
         await works.pass_time(5)
-        [held] = works.provider.document(0)["held"]
+        [held] = works.provider.build_status(0)["held"]
         assert (held["project"], held["why"]) == ("apollo", "refused")
         assert works.outside.of("gemini") == [1]
         assert await works.provider.pass_over("apollo", 1, "root") is None
@@ -315,16 +315,16 @@ async def test_a_refused_record_blocks_only_its_own_project_and_is_reported(work
         await works.pass_time(200)
         assert works.outside.of("apollo") == [1], "what comes after it waits: the sink has a prefix of the chain"
         assert works.outside.of("gemini") == [1]
-        shown = works.provider.document(works.clock.wall_us())
+        shown = works.provider.build_status(works.clock.wall_us())
         assert [(each["project"], each["seq"], each["why"]) for each in shown["held"]] == [("apollo", 2, "refused")]
         assert "said the sink" in shown["held"][0]["reason"]
         assert shown["refused"] == 1 and shown["backlog"] == 3
-        assert works.provider.trouble is not None
+        assert works.provider.problem is not None
         works.outside.answer, works.outside.calls = lambda call: 200, 0
         works.provider.retry()
         await works.pass_time(1)
         assert works.outside.of("apollo") == [1, 2, 3, 4]
-        assert works.provider.document(0)["held"] == [] and works.provider.trouble is None
+        assert works.provider.build_status(0)["held"] == [] and works.provider.problem is None
 
 
 async def test_only_an_admin_can_skip_a_refused_record(works: Works) -> None:
@@ -362,7 +362,7 @@ async def test_a_project_without_a_license_does_not_delay_others(works: Works) -
         assert (works.outside.of("apollo"), works.outside.of("gemini")) == ([], [1])
         seen = works.provider.gauges(works.clock.wall_us())
         assert (seen["blocked"], seen["backlog"], seen["oldest_s"]) == (1, 1, 0.0), "what may not leave is not late"
-        assert works.provider.trouble is None, "a license is no trouble of the sink's"
+        assert works.provider.problem is None, "a license is no trouble of the sink's"
         lapsed.clear()
         await works.pass_time(6)
         assert works.outside.of("apollo") == [1]
@@ -377,8 +377,8 @@ async def test_a_delivery_blocked_by_the_circuit_breaker_is_reported_as_a_proble
     works.outside.answer = breaker
     async with works.running():
         await works.pass_time(5)
-        assert "5 times" in (works.provider.trouble or "")
-        assert works.provider.document(0)["held"] == []
+        assert "5 times" in (works.provider.problem or "")
+        assert works.provider.build_status(0)["held"] == []
 
 
 async def test_a_conflict_counts_as_delivered_only_if_it_is_about_the_same_record(works: Works) -> None:
@@ -389,9 +389,9 @@ async def test_a_conflict_counts_as_delivered_only_if_it_is_about_the_same_recor
 
     works.outside.answer, works.outside.said = lambda call: 409, said
     async with works.running():
-        await works.pass_time(1 + NOTE_SECONDS)
+        await works.pass_time(1 + COMMIT_SECONDS)
         assert [works.store.delivered("bubble", name) for name in ("apollo", "gemini")] == [0, 1]
-        assert "the archive is closed" in str(works.provider.document(0)["held"])
+        assert "the archive is closed" in str(works.provider.build_status(0)["held"])
         works.outside.said = lambda call: b"have " + call.headers["Idempotency-Key"].encode()
         await works.pass_time(90)
     assert works.store.delivered("bubble", "apollo") == 1
@@ -410,7 +410,7 @@ async def test_the_numbers_of_records_in_flight_and_without_a_note_are_limited(w
     done = dict.fromkeys(names, 0)
     for note in marked:
         step = sum(seq - done[project] for project, seq in note.upto)
-        assert step <= UNNOTED_MAX + ROUND_RECORDS
+        assert step <= UNCOMMITTED_MAX + ROUND_RECORDS
         done |= dict(note.upto)
 
 
@@ -420,27 +420,27 @@ async def test_a_quiet_cluster_writes_few_notes(works: Works) -> None:
         for _ in range(20):
             works.toggle("apollo", 2)
             await works.pass_time(0.5)
-        await works.pass_time(NOTE_SECONDS)
+        await works.pass_time(COMMIT_SECONDS)
         quiet = len(works.notes)
         await works.pass_time(60)
-    assert quiet <= 20 * 0.5 / NOTE_SECONDS + 2
+    assert quiet <= 20 * 0.5 / COMMIT_SECONDS + 2
     assert len(works.notes) == quiet, "nothing new, nothing to note"
 
 
 async def test_a_new_leader_continues_from_the_last_note(works: Works) -> None:
     works.create("apollo")
     async with works.running():
-        await works.pass_time(NOTE_SECONDS + 1)
+        await works.pass_time(COMMIT_SECONDS + 1)
         works.toggle("apollo", 2)
         await turns(40)
     assert works.outside.of("apollo") == [1, 2, 3]
     assert works.store.delivered("bubble", "apollo") == 1
     works.outside.taken.clear()
     async with works.running():
-        await works.pass_time(NOTE_SECONDS + 1)
+        await works.pass_time(COMMIT_SECONDS + 1)
     assert works.outside.of("apollo") == [2, 3]
     async with works.running():
-        await works.pass_time(NOTE_SECONDS + 1)
+        await works.pass_time(COMMIT_SECONDS + 1)
     assert works.outside.of("apollo") == [2, 3], "all of it is noted now"
 
 

@@ -35,7 +35,7 @@ async def test_a_councils_finished_tasks_move_to_the_archive():
             clock.advance(0.01)
             await turns(10)
     results = solo.regions().results
-    assert (len(results.entries), results.removed, remover.trouble) == (0, len(finished), None)
+    assert (len(results.entries), results.removed, remover.problem) == (0, len(finished), None)
     [(_, path)] = archive.task_files(folder, cluster_id, "default", archive.TaskKind.COUNCIL)
     assert archive.tasks_in(folder, path).keys() == finished
     assert "ucxl://evidence/t1" in json.dumps(archive.tasks_in(folder, path)["t1"])

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.providers import role_profiles
-from cluster.providers.role_profiles import Profile
+from cluster.providers.role_profiles import RoleProfile
 from swoosh import limits
 from swoosh.errors import Malformed
 
@@ -16,12 +16,12 @@ SHIPPED = Path(__file__).parent.parent.parent / "deploy" / "roles" / "human-role
 
 def faults(text: str) -> str:
     with pytest.raises(Malformed) as found:
-        role_profiles.read(text.encode(errors="surrogateescape"))
+        role_profiles.parse_profiles(text.encode(errors="surrogateescape"))
     return found.value.reason
 
 
 def test_the_shipped_example_is_valid_for_a_council() -> None:
-    roles = role_profiles.read(SHIPPED.read_bytes())
+    roles = role_profiles.parse_profiles(SHIPPED.read_bytes())
     assert len(roles) == 12 and sum(role.core for role in roles.values()) == 6
     assert all(role.capabilities and role.description and role.display_name for role in roles.values())
     assert [name for name, role in roles.items() if role.default_brief_owner] == ["tech-lead"]
@@ -29,8 +29,8 @@ def test_the_shipped_example_is_valid_for_a_council() -> None:
 
 def test_a_role_is_described_in_the_format_of_whoosh() -> None:
     written = b"roles:\n  qa: {display_name: Tester, description: Tests., skills: [testing], core: true}\n  ux:\n"
-    qa, ux = role_profiles.read(written).values()
-    assert qa.as_claimed == {
+    qa, ux = role_profiles.parse_profiles(written).values()
+    assert qa.claim_fields == {
         "role_name": "qa",
         "display_name": "Tester",
         "prompt_key": "qa",
@@ -39,15 +39,15 @@ def test_a_role_is_described_in_the_format_of_whoosh() -> None:
         "brief_routing_hint": "",
         "default_brief_owner": False,
     }
-    assert qa.offered(required=True) == {
+    assert qa.to_offer_fields(required=True) == {
         "role_name": "qa",
         "agent_name": "Tester",
         "required": True,
         "required_skills": ["testing"],
         "description": "Tests.",
     }
-    assert ux == Profile("ux") and not ux.core
-    assert ux.offered(required=False)["agent_name"] == "ux"
+    assert ux == RoleProfile("ux") and not ux.core
+    assert ux.to_offer_fields(required=False)["agent_name"] == "ux"
 
 
 @pytest.mark.parametrize(
@@ -86,4 +86,4 @@ def test_an_invalid_value_is_named(text: str, fault: str) -> None:
 def test_a_file_may_be_saved_by_any_editor() -> None:
     text = "roles:\n  dev:\n    core: true\n"
     for encoded in (text.encode("utf-8-sig"), text.encode("utf-16"), text.replace("\n", "\r\n").encode()):
-        assert role_profiles.read(encoded) == role_profiles.read(text.encode())
+        assert role_profiles.parse_profiles(encoded) == role_profiles.parse_profiles(text.encode())

@@ -8,7 +8,7 @@ from itertools import pairwise
 import pytest
 
 from cluster.network.outbound import Blocked
-from cluster.providers.task_pool import PAUSE_MAX_SECONDS, TaskPool, Trouble
+from cluster.providers.task_pool import PAUSE_MAX_SECONDS, ProviderTaskError, TaskPool
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
 
@@ -30,7 +30,7 @@ class Desk:
         end = self.clock.monotonic() + seconds
         while self.clock.monotonic() < end:
             self.pool.collect()
-            self.pool.begin("it", self.job)
+            self.pool.start_if_due("it", self.job)
             for _ in range(3):
                 await asyncio.sleep(0)
             self.clock.advance(step)
@@ -40,18 +40,18 @@ async def test_a_successful_task_sets_its_next_time() -> None:
     desk = Desk()
     await desk.go(35.0)
     assert desk.tries == [0.0, 10.0, 20.0, 30.0]
-    assert desk.pool.trouble is None
+    assert desk.pool.problem is None
 
 
 async def test_a_task_that_fails_for_a_day_is_still_retried() -> None:
     desk = Desk()
-    desk.error = Trouble("no")
+    desk.error = ProviderTaskError("no")
     await desk.go(86_400.0, step=5.0)
     pauses = [later - sooner for sooner, later in pairwise(desk.tries)]
     assert len(desk.tries) > 2_000 and max(pauses) <= PAUSE_MAX_SECONDS + 5.0
     desk.error = None
     await desk.go(PAUSE_MAX_SECONDS + 5.0)
-    assert desk.pool.trouble is None
+    assert desk.pool.problem is None
 
 
 async def test_a_blocked_task_is_retried_soon() -> None:
@@ -60,7 +60,7 @@ async def test_a_blocked_task_is_retried_soon() -> None:
     desk.error = Blocked("not now")
     await desk.go(60.0)
     assert len(desk.tries) >= 20
-    assert desk.pool.trouble == "it: not now"
+    assert desk.pool.problem == "it: not now"
 
 
 async def test_an_unexpected_exception_is_not_hidden() -> None:

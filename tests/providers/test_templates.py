@@ -5,17 +5,17 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from cluster.providers.bubble import Decisions
-from cluster.providers.outbox import Records
-from cluster.providers.slurp import Submissions
-from cluster.providers.templates import DELIVERY, Template
+from cluster.providers.bubble import DecisionRecordSource
+from cluster.providers.outbox import RecordSource
+from cluster.providers.slurp import SubmissionRecordSource
+from cluster.providers.templates import DELIVERY, RecordTemplate
 
 RECORD = {"dr_id": "sha256-1", "signer": "alice", "guards": {"authorised": {"ok": True}}}
 SENT = {"seq": 7, "timestamp": 5, "links": {"self": ["bubble://dr/1"]}, "redacted": []}
 
 
 def rendered(fields: dict[str, str]) -> object:
-    return msgspec.json.decode(Template(fields, RECORD).render(RECORD, SENT))
+    return msgspec.json.decode(RecordTemplate(fields, RECORD).render(RECORD, SENT))
 
 
 def test_without_a_table_the_record_is_sent_with_a_delivery_member() -> None:
@@ -45,11 +45,11 @@ def test_members_are_renamed_and_put_into_objects() -> None:
 )
 def test_a_template_that_cannot_be_filled_in_is_refused(fields: dict[str, str], reason: str) -> None:
     with pytest.raises(ValueError, match=reason):
-        Template(fields, RECORD)
+        RecordTemplate(fields, RECORD)
 
 
-@pytest.mark.parametrize("records", [Decisions, Submissions])
-def test_added_members_do_not_replace_members_of_the_record(records: type[Records]) -> None:
-    members = records.members
-    assert not {"record", "delivery"} & set(members) and {*records.texts} <= {*members}
-    Template({name: name for name in members} | {f"x.{name}": f"delivery.{name}" for name in DELIVERY}, members)
+@pytest.mark.parametrize("records", [DecisionRecordSource, SubmissionRecordSource])
+def test_added_members_do_not_replace_members_of_the_record(records: type[RecordSource]) -> None:
+    members = records.field_names
+    assert not {"record", "delivery"} & set(members) and {*records.text_fields} <= {*members}
+    RecordTemplate({name: name for name in members} | {f"x.{name}": f"delivery.{name}" for name in DELIVERY}, members)

@@ -139,7 +139,7 @@ def test_a_leader_of_the_old_members_applies_and_answers_nothing_after_the_seal(
         [leader] = [node for node in nodes if node.raft.role is Role.LEADER]
         assert leader.raft.last_index > sealed_at > leader.raft.applied_index
         deadline = leader.clock.monotonic() + 3
-        fact = leader.signer.fact("capacity", "east", {"units_free": 1}, lives_ms=60_000)
+        fact = leader.signer.sign_fact("capacity", "east", {"units_free": 1}, lives_ms=60_000)
         write = s.spawn(leader.submitter.submit([fact], deadline))
         assert isinstance(s.wait(leader.reader.read("linearizable", deadline)), Unavailable)
         s.until(write.done)

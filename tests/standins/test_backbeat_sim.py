@@ -59,7 +59,7 @@ def test_messages_fit_the_schema_and_the_played_beats(score: Score) -> None:
         said = beats.decode(json.dumps(each.message).encode())
         if isinstance(said, BeatFrame):
             span = truth[said.window_id, said.beat_index, said.phase]
-            assert said.body().deadline_at == span.to_ms and each.at_ms >= span.from_ms
+            assert said.to_fact_body().deadline_at == span.to_ms and each.at_ms >= span.from_ms
         else:
             bar = [span for span in music if span.window == said.window_id]
             assert (said.from_beat, said.to_beat) == (bar[0].beat, bar[-1].beat) and each.at_ms >= bar[-1].to_ms

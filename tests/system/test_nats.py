@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from chaos.live.outside import NatsServer
 from cluster.network.outbound import Unreachable
-from cluster.providers.broker import Access
+from cluster.providers.broker import BrokerAccess
 from cluster.providers.nats import Nats
 from tests.helpers.band import BEATS
 from tests.helpers.needs import needs
@@ -40,15 +40,15 @@ def serve(start: Start, tmp_path: Path) -> Serve:
 async def test_a_message_reaches_the_subscribers_until_the_broker_ends(serve: Serve) -> None:
     """The provider opens the next connection: tests/providers/test_backbeat.py and test_short_runs.py show that."""
     server, heard = serve(), asyncio.Queue[bytes]()
-    line = await Nats(Access()).connect(f"nats://{server.address}", (BEATS,), heard.put_nowait)
+    line = await Nats(BrokerAccess()).connect(f"nats://{server.address}", (BEATS,), heard.put_nowait)
     await line.publish(BEATS, b"tick", {"Nats-Msg-Id": "1"})
     async with asyncio.timeout(60):
         assert await heard.get() == b"tick"
-        assert line.lost is None
+        assert line.disconnect_reason is None
         server.end(signal.SIGKILL)
-        while line.lost is None:
+        while line.disconnect_reason is None:
             await asyncio.sleep(0.02)
-    assert server.address in line.lost
+    assert server.address in line.disconnect_reason
     with pytest.raises(Unreachable, match=server.address):
         await line.publish(BEATS, b"tock", {})
     await line.close()
@@ -89,8 +89,8 @@ def _base64(data: bytes) -> str:
 
 async def connect(url: str, login: str = "", *more: object, **how: Any) -> None:
     """Connect as a provider does, and disconnect."""
-    line = await Nats(Access(login, *more, **how)).connect(url, (BEATS,), lambda data: None)  # type: ignore[arg-type]
-    assert line.lost is None
+    line = await Nats(BrokerAccess(login, *more, **how)).connect(url, (BEATS,), lambda data: None)  # type: ignore[arg-type]
+    assert line.disconnect_reason is None
     await line.close()
 
 

@@ -79,11 +79,11 @@ def _remove_before_the_archive() -> None:
     async def archive(self: Any, leadership: Any, file: Any) -> None:
         await self._archiver.write(file, leadership.clock)
 
-    Remover._archive = archive  # type: ignore[method-assign]
+    Remover._write_archive_file = archive  # type: ignore[method-assign]
 
 
 def _remove_before_the_sinks() -> None:
-    Remover._last_delivered = lambda self, project_id, first: limits.INTEGER_MAX  # type: ignore[method-assign]
+    Remover._last_delivered_seq = lambda self, project_id, first: limits.INTEGER_MAX  # type: ignore[method-assign]
 
 
 def _skip_the_cleanup_on_one_node() -> None:

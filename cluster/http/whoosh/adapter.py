@@ -23,7 +23,7 @@ from cluster.http.access import Denied, authorise
 from cluster.http.request import NODE, context_of, deadline, read_body
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.provider import Attempts
+from cluster.providers.provider import ProposalRetry
 from cluster.providers.whoosh_settings import PREFIX
 from cluster.security.bearer_tokens import Caller
 from swoosh import limits, state, windows
@@ -125,7 +125,7 @@ async def read_for_agent(request: web.Request, named: str = "") -> Call:
         Malformed: the body is not valid, or names no agent.
     """
     call = await read(request, "agent")
-    said = lenient.text(call.document, "agent_id", "agent", "id", "agent_name", longest=limits.NAME_CHARS_MAX)
+    said = lenient.get_text(call.document, "agent_id", "agent", "id", "agent_name", max_chars=limits.NAME_CHARS_MAX)
     return call._replace(principal=PREFIX + speaks_for(call.caller, named or said))
 
 
@@ -166,7 +166,7 @@ async def propose(
     """
     node = request.app[NODE]
     context_of(request).project = project_id
-    attempts = Attempts()
+    attempts = ProposalRetry()
     refused_inputs = None
     for attempt in range(TRIES):
         needs_read, may_be_stale = attempt or not (is_current or optimistic), optimistic and not attempt
@@ -186,7 +186,7 @@ async def propose(
         if is_rejected and intent.may_be_overtaken and intent.inputs != refused_inputs:
             refused_inputs = intent.inputs
             continue
-        if not attempts.need_another(answer) and not (intent.prepares and isinstance(answer, Accepted)):
+        if not attempts.should_retry(answer) and not (intent.prepares and isinstance(answer, Accepted)):
             return responses.for_whoosh(answer, intent.says, created=intent.created)
     crowded = not_admitted(Code.OVERLOADED, f"{project_id} changes faster than this request can follow")
     return responses.respond(crowded)
@@ -258,7 +258,7 @@ async def _propose_once(
     if intent.late:
         return Refused(Code.MALFORMED, (intent.late,), project_id, intent.transition)
     project = node.machine.project(project_id) or state.absent(project_id)
-    document = node.signer.document(
+    document = node.signer.sign_proposal_document(
         *(project, intent.transition, intent.inputs),
         key=key,
         window_id=_window(request, node, project, intent.transition),

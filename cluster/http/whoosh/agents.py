@@ -20,8 +20,8 @@ from cluster.http.whoosh import adapter, reading
 from cluster.http.whoosh.adapter import Call
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.role_profiles import profile_in
-from cluster.providers.whoosh_settings import PREFIX, base_of, council_address
+from cluster.providers.role_profiles import resolve_profile
+from cluster.providers.whoosh_settings import PREFIX, council_address, parse_base_url
 from swoosh import facts, limits, state
 from swoosh.facts import Agent, Known
 from swoosh.hlc import time_text
@@ -42,7 +42,7 @@ async def post_register(request: web.Request) -> web.Response:
 async def post_status(request: web.Request) -> web.Response:
     """Report that the agent is alive; its status is stored as one word."""
     call = await adapter.read_for_agent(request, request.match_info["id"])
-    status = lenient.text(call.document, "status", "state", longest=limits.NAME_CHARS_MAX)
+    status = lenient.get_text(call.document, "status", "state", max_chars=limits.NAME_CHARS_MAX)
 
     def content(held: Known | None) -> dict[str, Any]:
         if held is None:
@@ -89,7 +89,7 @@ def _named_endpoint(node: Node, call: Call) -> dict[str, str]:
 
     One that would get the fact refused is ignored.
     """
-    base = base_of(lenient.text(call.document, "endpoint")) if node.config.whoosh.discover else None
+    base = parse_base_url(lenient.get_text(call.document, "endpoint")) if node.config.whoosh.discover else None
     if base is None or len(base) > limits.ADDRESS_CHARS_MAX or node.secret_check.scanner.scan(base):
         return {}
     return {"endpoint": base}
@@ -116,7 +116,7 @@ async def _report(
     body = content_of(held)
     if held is not None and held.body == body and _is_recent(node, held):
         return held, None
-    item = node.signer.fact(KIND, call.principal, body, lives_ms=life_ms)
+    item = node.signer.sign_fact(KIND, call.principal, body, lives_ms=life_ms)
     [admitted] = await checks.admit(request, node.admission.fact, [msgspec.json.decode(item.sent)])
     [answer] = await transition.submit(request, [admitted])
     if tries > 1 and isinstance(answer, Refused) and answer.code is Code.FACT_REFUSED:
@@ -129,13 +129,13 @@ def registration(call: Call) -> dict[str, Any]:
     said, word, address = call.document, limits.NAME_CHARS_MAX, limits.ADDRESS_CHARS_MAX
     can, dialled = limits.AGENT_CAPABILITIES_MAX, limits.AGENT_ADDRESSES_MAX
     agent = Agent(
-        name=lenient.text(said, "agent_name", "name", "display_name", longest=word) or call.agent,
-        capabilities=lenient.texts(said, "capabilities", "skills", "expertise", most=can, longest=word),
-        endpoint=lenient.text(said, "endpoint", "url", "http_endpoint", "address", longest=address),
-        multiaddrs=lenient.texts(said, "multiaddrs", "addresses", most=dialled, longest=address),
-        transport=lenient.text(said, "transport", "transport_preference", longest=word),
-        certificate_hash=lenient.text(said, "certificate_hash", "cert_hash", longest=word),
-        status=lenient.text(said, "status", "state", longest=word),
+        name=lenient.get_text(said, "agent_name", "name", "display_name", max_chars=word) or call.agent,
+        capabilities=lenient.get_text_list(said, "capabilities", "skills", "expertise", max_count=can, max_chars=word),
+        endpoint=lenient.get_text(said, "endpoint", "url", "http_endpoint", "address", max_chars=address),
+        multiaddrs=lenient.get_text_list(said, "multiaddrs", "addresses", max_count=dialled, max_chars=address),
+        transport=lenient.get_text(said, "transport", "transport_preference", max_chars=word),
+        certificate_hash=lenient.get_text(said, "certificate_hash", "cert_hash", max_chars=word),
+        status=lenient.get_text(said, "status", "state", max_chars=word),
     )
     return {name: list(value) if isinstance(value, tuple) else value for name, value in asdict(agent).items()}
 
@@ -199,7 +199,7 @@ def _assigned(node: Node, agent: str, project_id: str, role: str) -> dict[str, A
         "project_id": project_id,
         "council_id": project_id,
         "role_name": role,
-        "role_profile": profile_in(regions, role, node.config.whoosh.profiles).as_claimed,
+        "role_profile": resolve_profile(regions, role, node.config.whoosh.profiles).claim_fields,
         "ucxl_address": council_address(project_id, agent, role),
     }
 

@@ -15,7 +15,7 @@ from cluster.http.whoosh.councils import Opportunity
 from cluster.network.repositories import place
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import WhooshSettings
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.state import ProjectRegions
@@ -26,7 +26,7 @@ TITLE = "design brief"
 
 def is_brief(event: IssueEvent) -> bool:
     """Whether an issue is an open Design Brief."""
-    return event.is_open and LABEL in event.labels and TITLE in lenient.text(event.issue, "title").lower()
+    return event.is_open and LABEL in event.labels and TITLE in lenient.get_text(event.issue, "title").lower()
 
 
 async def begin(request: web.Request, call: Call, event: IssueEvent) -> web.Response:
@@ -40,7 +40,7 @@ async def begin(request: web.Request, call: Call, event: IssueEvent) -> web.Resp
     response = await adapter.propose(
         request, call, project_id, lambda project: projects.new(project, wanted), is_current=True
     )
-    if response.status == HTTPStatus.CONFLICT and lenient.text(call.document, "action") != "opened":
+    if response.status == HTTPStatus.CONFLICT and lenient.get_text(call.document, "action") != "opened":
         return responses.ignored("the project of this issue exists already")  # Gitea reports every later change, too
     return response
 
@@ -54,12 +54,12 @@ def project_of(event: IssueEvent) -> str:
     """
     full = _full_name(event)
     has_dot = "." in full.partition("/")[0] and "/" in full
-    return lenient.project_id(f"{full if has_dot else full.replace('/', '.')}-{event.number}")
+    return lenient.derive_project_id(f"{full if has_dot else full.replace('/', '.')}-{event.number}")
 
 
 def _known_as(node: Node, event: IssueEvent) -> str | None:
     """The project that an earlier release made for this issue, under an id without a hash."""
-    project = node.machine.project(lenient.project_id(f"{_full_name(event).replace('/', '.')}-{event.number}"))
+    project = node.machine.project(lenient.derive_project_id(f"{_full_name(event).replace('/', '.')}-{event.number}"))
     if project is None or not isinstance(project.regions, ProjectRegions):
         return None
     here = map(place, issues.repositories({"repository": event.repository}))
@@ -67,22 +67,22 @@ def _known_as(node: Node, event: IssueEvent) -> str | None:
 
 
 def _full_name(event: IssueEvent) -> str:
-    name = lenient.text(event.repository, "name")
+    name = lenient.get_text(event.repository, "name")
     if not name or not event.number:
         raise Malformed("the issue has no number, or its repository no name")
-    return (lenient.text(event.repository, "full_name") or name).lower()
+    return (lenient.get_text(event.repository, "full_name") or name).lower()
 
 
-def brief(whoosh: Whoosh, now_ms: int, event: IssueEvent) -> Opportunity:
+def brief(whoosh: WhooshSettings, now_ms: int, event: IssueEvent) -> Opportunity:
     """The council for an issue, with the configured core and optional roles.
 
     Raises:
         Malformed: the issue is too long.
     """
-    text = lenient.text(event.issue, "body", longest=limits.BRIEF_CHARS_MAX)
+    text = lenient.get_text(event.issue, "body", max_chars=limits.BRIEF_CHARS_MAX)
     optional = [name for name, profile in whoosh.profiles.items() if not profile.core]
     asked = {
-        "brief": f"{lenient.text(event.issue, 'title')}\n\n{text}".strip(),
+        "brief": f"{lenient.get_text(event.issue, 'title')}\n\n{text}".strip(),
         "repository": (*issues.repositories({"repository": event.repository}), "")[0],
         "optional_roles": [{"role_name": name} for name in optional],
     }

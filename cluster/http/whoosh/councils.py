@@ -19,8 +19,8 @@ from cluster.http.whoosh.adapter import AlreadyDone, Call, Decision, Generation,
 from cluster.node.automatic_votes import formation_inputs, profiles
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.role_profiles import Profile, profile_in
-from cluster.providers.whoosh_settings import Whoosh, council_address, project_name
+from cluster.providers.role_profiles import RoleProfile, resolve_profile
+from cluster.providers.whoosh_settings import WhooshSettings, council_address, project_name
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hlc import time_text
@@ -49,7 +49,7 @@ async def post_opportunity(request: web.Request) -> web.Response:
     """PROJECT_CREATED for a new project, COUNCIL_PROFILES_LOADED for a known one."""
     call = await adapter.read(request, "developer", "service")
     node, said = request.app[NODE], call.document
-    project_id = lenient.project_id(lenient.text(said, "council_id", "project_id", "project_name", "name"))
+    project_id = lenient.derive_project_id(lenient.get_text(said, "council_id", "project_id", "project_name", "name"))
     wanted = requested(node, project_id, said)
     return await adapter.propose(request, call, project_id, lambda project: _intent(node, project, wanted))
 
@@ -61,43 +61,43 @@ def requested(node: Node, project_id: str, said: Mapping[str, Any]) -> Opportuni
         Malformed: as `opportunity` does.
     """
     wanted = opportunity(node.config.whoosh, node.signer.now_ms, said)
-    listed = (*lenient.objects(said, "core_roles", "roles"), *lenient.objects(said, "optional_roles"))
+    listed = (*lenient.get_object_list(said, "core_roles", "roles"), *lenient.get_object_list(said, "optional_roles"))
     roles = {role: descriptions.of_role(role, each) for each in listed if (role := _role_name(each))}
-    name, scanner = lenient.text(said, "project_name", "name"), node.secret_check.scanner
+    name, scanner = lenient.get_text(said, "project_name", "name"), node.secret_check.scanner
     formation, warnings = descriptions.storable(
         wanted.formation, "" if name == project_id else name, tuple(roles.values()), node.chart, scanner
     )
     return wanted._replace(formation=formation, warnings=warnings)
 
 
-def opportunity(whoosh: Whoosh, now_ms: int, said: Mapping[str, Any]) -> Opportunity:
+def opportunity(whoosh: WhooshSettings, now_ms: int, said: Mapping[str, Any]) -> Opportunity:
     """Read the requested council from a body. If it names no roles, the configured core roles are used.
 
     Raises:
         Malformed: there are no roles to fill, or a name is not valid.
     """
-    listed = lenient.objects(said, "core_roles", "roles")
+    listed = lenient.get_object_list(said, "core_roles", "roles")
     named = dict.fromkeys(
         [name for each in listed if (name := _role_name(each))]
-        + list(lenient.texts(said, *_ROLES, most=limits.ROLES_MAX))
+        + list(lenient.get_text_list(said, *_ROLES, max_count=limits.ROLES_MAX))
     )
-    optional = {name for each in lenient.objects(said, "optional_roles") if (name := _role_name(each))}
-    optional |= set(lenient.texts(said, "optional_roles", most=limits.ROLES_MAX))
-    optional |= {name for each in listed if lenient.is_no(each, "required") and (name := _role_name(each))}
+    optional = {name for each in lenient.get_object_list(said, "optional_roles") if (name := _role_name(each))}
+    optional |= set(lenient.get_text_list(said, "optional_roles", max_count=limits.ROLES_MAX))
+    optional |= {name for each in listed if lenient.is_false(each, "required") and (name := _role_name(each))}
     if not named and (unread := next((each for each in _ROLES if said.get(each)), None)):
         raise Malformed(f"{unread}: expected roles with a role_name, got {str(said[unread])[:80]}")
     roles = tuple(name for name in named if name not in optional) or _core(whoosh)
-    until_ms = lenient.moment_ms(said, "formation_deadline")
+    until_ms = lenient.get_time_ms(said, "formation_deadline")
     if not until_ms:
         until_ms = now_ms + whoosh.formation_seconds * 1000
     late = "" if until_ms > now_ms else f"formation_deadline: {time_text(until_ms)} is over, so no agent would be asked"
-    brief = lenient.text(said, "project_brief", "brief", "description", longest=limits.BRIEF_CHARS_MAX)
-    name = lenient.text(said, "project_name", "name")
-    where = lenient.text(said, "repository", "repository_url", "repo_url", longest=limits.ADDRESS_CHARS_MAX)
+    brief = lenient.get_text(said, "project_brief", "brief", "description", max_chars=limits.BRIEF_CHARS_MAX)
+    name = lenient.get_text(said, "project_name", "name")
+    where = lenient.get_text(said, "repository", "repository_url", "repo_url", max_chars=limits.ADDRESS_CHARS_MAX)
     return Opportunity(brief or name, where, roles, Formation(tuple(sorted(optional)), until_ms), late)
 
 
-def _core(whoosh: Whoosh) -> tuple[str, ...]:
+def _core(whoosh: WhooshSettings) -> tuple[str, ...]:
     core = tuple(name for name, profile in whoosh.profiles.items() if profile.core)
     if not core:
         reason = "the request names no core_roles, and this node's role file (whoosh.roles) has no core role"
@@ -106,7 +106,7 @@ def _core(whoosh: Whoosh) -> tuple[str, ...]:
 
 
 def _role_name(role: Mapping[str, Any]) -> str:
-    name = lenient.text(role, "role_name", "name", "role", longest=limits.NAME_CHARS_MAX)
+    name = lenient.get_text(role, "role_name", "name", "role", max_chars=limits.NAME_CHARS_MAX)
     if name and not lenient.is_name(name):
         raise Malformed(f"role_name: expected printable ASCII characters without spaces, got {name[:80]!r}")
     return name
@@ -159,10 +159,10 @@ def _said(project_id: str, wanted: Opportunity) -> dict[str, Any]:
 async def post_claim(request: web.Request) -> web.Response:
     """COUNCIL_ROLE_CLAIMED: 201 the first time, 200 if repeated by the same agent, 409 if taken, 404 if unknown."""
     call = await adapter.read_for_agent(request)
-    role = lenient.text(call.document, "role_name", "role", longest=limits.NAME_CHARS_MAX)
+    role = lenient.get_text(call.document, "role_name", "role", max_chars=limits.NAME_CHARS_MAX)
     if not role:
         raise Malformed("role_name: name the role to claim")
-    node, project_id = request.app[NODE], lenient.project_id(request.match_info["id"])
+    node, project_id = request.app[NODE], lenient.derive_project_id(request.match_info["id"])
     if (failed := await agents.note_request(request, call)) is not None:
         return failed
     await _roles_are_loaded(request, project_id, role)
@@ -219,14 +219,14 @@ def _listed(council: Council) -> str:
 
 
 def _claimed(node: Node, project_id: str, regions: ProjectRegions, role: str, agent: str) -> dict[str, Any]:
-    profile = profile_in(regions, role, node.config.whoosh.profiles)
+    profile = resolve_profile(regions, role, node.config.whoosh.profiles)
     return {
         "council_id": project_id,
         "role_name": role,
         "agent_id": agent,
         "status": "accepted",
         "ucxl_address": council_address(project_id, agent, role),
-        "role_profile": profile.as_claimed,
+        "role_profile": profile.claim_fields,
         "council_brief": None,
         "assigned_at": time_text(node.signer.now_ms),
     }
@@ -273,12 +273,12 @@ def _status(regions: ProjectRegions) -> str:
 
 
 def _role(
-    regions: ProjectRegions, profiles: Mapping[str, Profile], name: str, *, required: bool = True
+    regions: ProjectRegions, profiles: Mapping[str, RoleProfile], name: str, *, required: bool = True
 ) -> dict[str, Any]:
-    profile, holder = profile_in(regions, name, profiles), _holder(regions.council, name)
+    profile, holder = resolve_profile(regions, name, profiles), _holder(regions.council, name)
     seated = any(member.role == name for member in regions.council.members)
     return {
-        **profile.offered(required=required),
+        **profile.to_offer_fields(required=required),
         "status": "seated" if seated else "claimed" if holder else "open",
         "agent_id": reading.agent(holder) or None,
     }

@@ -28,9 +28,9 @@ def of_role(name: str, role: Mapping[str, Any]) -> RoleDescription:
     """The description in a role of WHOOSH's format."""
     return RoleDescription(
         role=name,
-        display_name=lenient.text(role, "agent_name", "display_name"),
-        description=lenient.text(role, "description"),
-        skills=lenient.texts(role, "required_skills", "skills", "capabilities"),
+        display_name=lenient.get_text(role, "agent_name", "display_name"),
+        description=lenient.get_text(role, "description"),
+        skills=lenient.get_text_list(role, "required_skills", "skills", "capabilities"),
     )
 
 

@@ -46,8 +46,8 @@ async def post_ingest(request: web.Request) -> web.Response:
     wanted = listed or where[:1]
     if issue is None and not wanted:
         raise Malformed("sources: name what to ingest, or give an issue with a title, an issue_url or a repository")
-    named = lenient.text(said, "project_id", "council_id", "project")
-    project_id = lenient.project_id(named) if named else await by_repository(request, where)
+    named = lenient.get_text(said, "project_id", "council_id", "project")
+    project_id = lenient.derive_project_id(named) if named else await by_repository(request, where)
     if project_id is None or node.machine.project(project_id) is None:
         reason = f"no project {named[:80] or 'with this repository'} exists"
         return responses.refuse(Code.NOT_FOUND, reason, help="create it first: POST /api/v1/projects")
@@ -101,7 +101,7 @@ async def by_repository(request: web.Request, spelled: tuple[str, ...]) -> str |
 def listed_sources(said: Mapping[str, Any]) -> tuple[str, ...]:
     """The sources that a body lists."""
     longest = limits.ADDRESS_CHARS_MAX
-    return lenient.texts(said, "sources", "source_urls", most=limits.SOURCES_MAX, longest=longest)
+    return lenient.get_text_list(said, "sources", "source_urls", max_count=limits.SOURCES_MAX, max_chars=longest)
 
 
 def as_sources(issue: Issue) -> tuple[str, ...]:

@@ -36,7 +36,7 @@ class Issue(NamedTuple):
         if self.number:
             return numbered_id(regions, self.number, self.address, self.repositories)
         return _unused(
-            regions, _in_project(regions, task_id(lenient.bare(self.title)), self.repositories), self.address
+            regions, _in_project(regions, task_id(lenient.strip_joiners(self.title)), self.repositories), self.address
         )
 
 
@@ -58,34 +58,34 @@ def read(said: Mapping[str, Any]) -> Issue | None:
     Raises:
         Malformed: a text is too long to be kept.
     """
-    inner = {**lenient.member(said, "task"), **lenient.member(said, "issue")}
+    inner = {**lenient.get_object(said, "task"), **lenient.get_object(said, "issue")}
     issue = {**said, **inner}
-    title = lenient.text(issue, "title", "task_title", longest=limits.TEXT_CHARS_MAX)
+    title = lenient.get_text(issue, "title", "task_title", max_chars=limits.TEXT_CHARS_MAX)
     addressed = issue if title else {"issue_url": said.get("issue_url"), **inner}
-    address = lenient.text(addressed, "html_url", "issue_url", "url", longest=limits.ADDRESS_CHARS_MAX)
+    address = lenient.get_text(addressed, "html_url", "issue_url", "url", max_chars=limits.ADDRESS_CHARS_MAX)
     if not (title or address):
         return None
-    number = lenient.text(issue, "number", "iid", "issue_number")
+    number = lenient.get_text(issue, "number", "iid", "issue_number")
     if not (title or number) and (last := address.rpartition("/")[2]).isdecimal():
         number = last
-    named = (lenient.text(label, "name", "title") for label in lenient.objects(issue, "labels"))
+    named = (lenient.get_text(label, "name", "title") for label in lenient.get_object_list(issue, "labels"))
     return Issue(
         number=number,
         title=title or address,
-        text=lenient.text(issue, "body", "description", longest=limits.BRIEF_CHARS_MAX),
+        text=lenient.get_text(issue, "body", "description", max_chars=limits.BRIEF_CHARS_MAX),
         address=address,
-        labels=tuple(dict.fromkeys(filter(None, (*lenient.texts(issue, "labels"), *named)))),
-        priority=lenient.text(issue, "priority"),
+        labels=tuple(dict.fromkeys(filter(None, (*lenient.get_text_list(issue, "labels"), *named)))),
+        priority=lenient.get_text(issue, "priority"),
         repositories=repositories(said),
     )
 
 
 def repositories(said: Mapping[str, Any]) -> tuple[str, ...]:
     """Every address of the repository in a body."""
-    there = lenient.member(said, "repository")
+    there = lenient.get_object(said, "repository")
     longest = limits.ADDRESS_CHARS_MAX
-    spelled = [lenient.text(said, "repository", "repository_url", "repo_url", longest=longest)]
-    spelled += [lenient.text(there, name, longest=longest) for name in _ADDRESSES]
+    spelled = [lenient.get_text(said, "repository", "repository_url", "repo_url", max_chars=longest)]
+    spelled += [lenient.get_text(there, name, max_chars=longest) for name in _ADDRESSES]
     return tuple(dict.fromkeys(each for each in spelled if each))
 
 

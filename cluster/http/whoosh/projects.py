@@ -25,7 +25,7 @@ async def post_project(request: web.Request) -> web.Response:
     """PROJECT_CREATED, with the roles in the request or this node's core roles. 409 if the id is taken."""
     call = await adapter.read(request, "developer", "service")
     said, node = call.document, request.app[NODE]
-    project_id = lenient.project_id(lenient.text(said, "project_id", "id", "name", "project_name"))
+    project_id = lenient.derive_project_id(lenient.get_text(said, "project_id", "id", "name", "project_name"))
     wanted = councils.requested(node, project_id, said)
     return await adapter.propose(request, call, project_id, lambda project: new(project, wanted))
 

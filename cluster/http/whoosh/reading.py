@@ -65,7 +65,7 @@ def status(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, An
 def find(node: Node, named: str) -> Project | None:
     """The project with this id; None if there is none that WHOOSH's callers can see."""
     try:
-        project = node.machine.project(lenient.project_id(named))
+        project = node.machine.project(lenient.derive_project_id(named))
     except Malformed:
         return None
     return project if project is not None and isinstance(project.regions, ProjectRegions) else None

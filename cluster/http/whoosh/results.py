@@ -70,17 +70,17 @@ def read(said: Mapping[str, Any], scanner: Scanner) -> Result:
 def ending(said: Mapping[str, Any]) -> Ending:
     """How the work has ended. Without a known ``status`` it is completed, but never if ``success`` is false."""
     stated = _ENDINGS.get(_status(said), Ending.COMPLETED)
-    return Ending.FAILED if stated is Ending.COMPLETED and lenient.is_no(said, "success") else stated
+    return Ending.FAILED if stated is Ending.COMPLETED and lenient.is_false(said, "success") else stated
 
 
 def evidence(said: Mapping[str, Any]) -> str:
     """The reference to the result: the first artifact that is short enough to be one, else the hash of the result's
     text, or of the first artifact."""
-    made = lenient.objects(said, "artifacts")
+    made = lenient.get_object_list(said, "artifacts")
     listed = [
-        *lenient.texts(said, "artifacts")[:1],
-        *(lenient.text(each, "ucxl_address", "address", "url", "cid", "path") for each in made),
-        lenient.text(said, "ucxl_address", "evidence"),
+        *lenient.get_text_list(said, "artifacts")[:1],
+        *(lenient.get_text(each, "ucxl_address", "address", "url", "cid", "path") for each in made),
+        lenient.get_text(said, "ucxl_address", "evidence"),
     ]
     given = [each for each in listed if each]
     fitting = (each for each in given if len(each) <= limits.ADDRESS_CHARS_MAX)
@@ -88,13 +88,13 @@ def evidence(said: Mapping[str, Any]) -> str:
 
 
 def _status(said: Mapping[str, Any]) -> str:
-    return lenient.text(said, "status").lower()
+    return lenient.get_text(said, "status").lower()
 
 
 def _first_text(said: Mapping[str, Any], fields: tuple[str, ...]) -> tuple[str, str]:
     """The first of these fields that is a text, and that text. If none is, the first object or list, as JSON."""
     for field in fields:
-        if text := lenient.text(said, field):
+        if text := lenient.get_text(said, field):
             return field, text
     for field in fields:
         if isinstance(value := said.get(field), dict | list) and value:

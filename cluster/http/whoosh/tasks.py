@@ -295,14 +295,14 @@ def _given_back(
 
 
 def _review(call: Call, project: Project, found: Found, task: Task | BoardTask, generation: Generation) -> Decision:
-    verdict = lenient.text(call.document, "verdict", "decision", longest=limits.NAME_CHARS_MAX).lower()
-    reason = lenient.text(call.document, "reason", "comment")
+    verdict = lenient.get_text(call.document, "verdict", "decision", max_chars=limits.NAME_CHARS_MAX).lower()
+    reason = lenient.get_text(call.document, "reason", "comment")
     says = {**_says(found, call, STATUS[task.state]), "claimed_by": reading.agent(task.owner), "verdict": verdict}
     given = task.verdicts.get(call.principal)
     if given is not None and (given.verdict, given.reason) == (verdict, reason):
         in_plan = ((*generation, epoch) for epoch in adapter.epochs_before(project, "Execution"))
         return AlreadyDone(says, [generation] if isinstance(task, BoardTask) else in_plan)
-    read, results = lenient.text(call.document, "commit", "evidence"), _results(task)
+    read, results = lenient.get_text(call.document, "commit", "evidence"), _results(task)
     if read and not any(names_result(read, result) for result in results):
         return responses.conflict(f"the result is now {' '.join(results)}, not {read[:80]}; read it and judge again")
     if isinstance(task, BoardTask):

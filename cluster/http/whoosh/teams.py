@@ -64,7 +64,7 @@ async def post_submission(request: web.Request) -> web.Response:
     """EXECUTION_SUBMITTED for the locked plan. The outbox then passes it on to SLURP."""
     call = await adapter.read_for_agent(request)
     made = artifacts(call.document)
-    project_id = lenient.project_id(request.match_info["id"])
+    project_id = lenient.derive_project_id(request.match_info["id"])
     if (failed := await agents.note_request(request, call)) is not None:
         return failed
     return await adapter.propose(
@@ -79,13 +79,13 @@ def artifacts(said: Mapping[str, Any]) -> list[str]:
     Raises:
         Malformed: there are no artifacts, or too many.
     """
-    listed = lenient.texts(said, "artifacts")
+    listed = lenient.get_text_list(said, "artifacts")
     listed += tuple(
         found
-        for each in lenient.objects(said, "artifacts")
-        if (found := lenient.text(each, "hash", "sha256", "cid", "ucxl_address", "address", "url"))
+        for each in lenient.get_object_list(said, "artifacts")
+        if (found := lenient.get_text(each, "hash", "sha256", "cid", "ucxl_address", "address", "url"))
     )
-    listed = listed or tuple(filter(None, [lenient.text(said, "hash", "cid", "ucxl_address")]))
+    listed = listed or tuple(filter(None, [lenient.get_text(said, "hash", "cid", "ucxl_address")]))
     if not listed:
         raise Malformed("artifacts: list the results by hash or address, or give a ucxl_address")
     made = list(dict.fromkeys(map(lenient.artifact_hash, listed)))

@@ -48,7 +48,7 @@ from cluster.http.whoosh.adapter import Call, Intent
 from cluster.http.whoosh.issues import Issue
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.issue_settings import Issues
+from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.whoosh_settings import PREFIX
 from cluster.runtime.clock import done_by
 from cluster.security.bearer_tokens import Caller
@@ -125,9 +125,9 @@ class _Meaning(NamedTuple):
     labels: frozenset[str]
 
     @classmethod
-    def of(cls, rules: Issues, forge: str, event: IssueEvent) -> _Meaning:
+    def of(cls, rules: IssueSettings, forge: str, event: IssueEvent) -> _Meaning:
         labels = frozenset({rules.label, TASK} if forge == "gitea" else {rules.label})
-        is_listed = rules.trusts(forge, event.author)
+        is_listed = rules.trusts_author(forge, event.author)
         is_inside = is_listed or event.is_member
         is_labelled = not labels.isdisjoint(event.labels if is_inside else event.put_on)
         return cls(
@@ -150,7 +150,7 @@ async def _follow(request: web.Request, call: Call, event: IssueEvent) -> web.Re
     if missing is not None:
         return responses.respond(missing)
     where, named = issues.repositories(_as_body(event)), request.query.get("project", "")
-    project_id = lenient.project_id(named) if named else await ingest.by_repository(request, where)
+    project_id = lenient.derive_project_id(named) if named else await ingest.by_repository(request, where)
     if project_id is None or node.machine.project(project_id) is None:
         reason = f"no project {named[:80] or 'with this repository'} exists"
         if forge == "gitea" and (meaning.releases or is_source):  # a 404 lets WHOOSH answer, which may have the project
@@ -225,7 +225,7 @@ def _opened_again(event: IssueEvent, project: Project) -> Intent | web.Response:
 def _label_noted(event: IssueEvent, releasing: frozenset[str], project: Project) -> Intent | web.Response:
     """TASK_STEERED with a note, if the label has gone off or has come on again. Gitea's events do not tell that."""
     name, held = _held(event, project)
-    text = text_hash(lenient.text(event.issue, "title"), lenient.text(event.issue, "body"))
+    text = text_hash(lenient.get_text(event.issue, "title"), lenient.get_text(event.issue, "body"))
     if held is None or held.removed or not (events := label_note(held, event.labels, releasing, text)):
         return responses.ignored("the label is as it was")
     inputs = {"task": name, "action": "nothing", "by": "gitea", "events": events}
@@ -273,7 +273,7 @@ def _ignored_as_removed(name: str, task: BoardTask) -> web.Response:
 def _held(event: IssueEvent, project: Project) -> tuple[str, BoardTask | None]:
     """The id of an issue's task on the board, and the task if it is there."""
     regions = as_project(project.regions)
-    address = lenient.text(event.issue, "html_url", "url")
+    address = lenient.get_text(event.issue, "html_url", "url")
     name = issues.numbered_id(regions, event.number, address, issues.repositories(_as_body(event)))
     return name, regions.tasks.entries.get(name)
 
@@ -287,7 +287,7 @@ def _says(project: Project, name: str) -> dict[str, str]:
 
 async def _taken(request: web.Request, event: IssueEvent, take: Take) -> web.Response:
     """Take an event, and answer in time. What cannot be decided by then goes on in the background."""
-    node, issue = request.app[NODE], lenient.text(event.issue, "html_url", "url")
+    node, issue = request.app[NODE], lenient.get_text(event.issue, "html_url", "url")
     turn = request.app[TURNS].setdefault(issue, asyncio.Lock())
     told: asyncio.Future[web.Response] = asyncio.get_running_loop().create_future()
     _ = node.spawn(_decide(request, turn, take, told))

@@ -7,7 +7,7 @@ from cluster.agents.forges.interface import ForgeUnusable
 from cluster.agents.forges.probing import find_forge
 from cluster.agents.forges.registry import FORGES
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
-from cluster.providers.issue_settings import Issues
+from cluster.providers.issue_settings import IssueSettings
 from swoosh.state import ForgeKind
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
@@ -105,4 +105,4 @@ async def test_a_host_that_is_down_or_no_forge_is_named():
 
 
 def test_every_kind_of_forge_is_registered_with_a_webhook_reader_and_a_key_for_its_secret():
-    assert set(FORGES) == set(WEBHOOK_READERS) == set(ForgeKind) == set(Issues().secrets)
+    assert set(FORGES) == set(WEBHOOK_READERS) == set(ForgeKind) == set(IssueSettings().secrets)
