@@ -21,7 +21,7 @@ from typing import NamedTuple
 import msgspec
 
 from chaos.live.tools import git
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.policy.text import clean, one_line
 from cluster.chaos.programs import Program, Trouble, Unfit, free_port
 from cluster.chaos.result import Ending
@@ -207,9 +207,9 @@ async def _work(clone: Path, tasks: Sequence[Commit], agent: Sequence[object]) -
             return program
 
         start("up", "up", "--port", free_port()).until_said("Ctrl-C")
-        home = await home_of(clone)
+        home = await find_home(clone)
         membership = home.membership()
-        async with membership.client(home.key()) as client:
+        async with membership.open_client(home.key()) as client:
             board = Board(client, membership.project)
             for commit in tasks:
                 if not isinstance(added := await board.add([{"id": commit.task, "title": commit.title}]), Accepted):

@@ -18,8 +18,8 @@ from typing import Any
 from chaos.bench import load
 from chaos.live.tools import git
 from cluster.agents.git.branches import task_branch
-from cluster.agents.git.command import AGENTS_AT
-from cluster.agents.home import home_of
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
+from cluster.agents.home import find_home
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.plans.sync_steps import in_steps
 from cluster.chaos.programs import Program, Trouble, free_port
@@ -108,12 +108,12 @@ class Project:
     @asynccontextmanager
     async def board(self, agent: str | None = None) -> AsyncIterator[Board]:
         """The board, with the key of the user or of a new agent."""
-        home = await home_of(self.top)
+        home = await find_home(self.top)
         member, key = home.membership(), home.key()
         if agent:
-            async with member.client(key) as admin:
-                key, _ = await home.agent_key(agent, admin, member.project)
-        async with member.client(key) as client:
+            async with member.open_client(key) as admin:
+                key, _ = await home.register_agent(agent, admin, member.project)
+        async with member.open_client(key) as client:
             yield Board(client, member.project)
 
     async def add(self, tasks: Sequence[dict[str, Any]]) -> None:
@@ -126,7 +126,8 @@ class Project:
         """Add tasks and hand in their work, without running an agent. Each task adds one file: {task: file}."""
         await self.add([task(name) for name in files])
         commits = (
-            f"commit refs/heads/{task_branch(name)}\nmark :{mark}\ncommitter {agent} <{agent}{AGENTS_AT}> now\n"
+            f"commit refs/heads/{task_branch(name)}\nmark :{mark}\n"
+            f"committer {agent} <{agent}{AGENT_EMAIL_SUFFIX}> now\n"
             f"data <<END\nWrite {name}\nEND\nfrom refs/heads/main\n"
             f"M 644 inline {file}\ndata <<END\n{name}\nEND\n\nget-mark :{mark}\n"
             for mark, (name, file) in enumerate(files.items(), 1)

@@ -19,7 +19,7 @@ from cluster.agents.evidence.examiner import Examiner, Failed, Work
 from cluster.agents.evidence.policy.conclusions import EvidenceMode, conclude
 from cluster.agents.evidence.policy.diff import Diff
 from cluster.agents.git.command import git
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.submissions.findings import Evidence, sentence
@@ -46,7 +46,7 @@ class Replay:
 
 
 async def _replay(clone: Path, rules: TaskRules, commits: int, root: Path) -> None:
-    replay = Replay(Workspaces(await home_of(clone), SystemClock(), SandboxMode.PROTECT, root=root), rules)
+    replay = Replay(Workspaces(await find_home(clone), SystemClock(), SandboxMode.PROTECT, root=root), rules)
     history = await git(clone, "log", "--first-parent", "--reverse", f"-{commits}", "--format=%H %P%x09%s")
     counts = Counter[str]()
     for line in history.splitlines():

@@ -24,8 +24,8 @@ from chaos.live.browser import launch
 from chaos.live.tools import git, require
 from chaos.output import append
 from cluster.agents.git.branches import task_branch
-from cluster.agents.git.command import AGENTS_AT
-from cluster.agents.home import Home, home_of
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
+from cluster.agents.home import Home, find_home
 from cluster.agents.page.address import page_url, stored_port, token_of
 from cluster.agents.transcripts import files
 from cluster.chaos.faults import Teller
@@ -107,9 +107,8 @@ class Site:
 
     async def _submit(self, name: str, contents: Mapping[str, str]) -> None:
         branch = task_branch(name)
-        head = (
-            f"commit refs/heads/{branch}\ncommitter {AUTHOR} <{AUTHOR}{AGENTS_AT}> now\ndata 0\nfrom refs/heads/main\n"
-        )
+        committer = f"{AUTHOR} <{AUTHOR}{AGENT_EMAIL_SUFFIX}>"
+        head = f"commit refs/heads/{branch}\ncommitter {committer} now\ndata 0\nfrom refs/heads/main\n"
         added = "".join(f"M 644 inline {path}\ndata <<END\n{text}END\n" for path, text in contents.items())
         git(self._project.top, "fast-import", "--quiet", "--date-format=now", send=(head + added).encode())
         commit = git(self._project.top, "rev-parse", branch).decode().strip()
@@ -189,7 +188,7 @@ async def _site(folder: Path, size: Size, rounds: int, browser: Browser) -> Asyn
     with Project(folder) as project:
         project.up("", 1)
         async with project.board(AUTHOR) as board:
-            site = Site(project, await home_of(project.top), board, browser)
+            site = Site(project, await find_home(project.top), board, browser)
             await site.fill(size, rounds)
             yield site
 

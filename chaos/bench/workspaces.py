@@ -22,7 +22,7 @@ from pathlib import Path
 import msgspec
 
 from chaos.live.tools import git
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.ecosystems.javascript import NPM
 from cluster.chaos.programs import SWOOSH, Program, Trouble, free_port
@@ -128,9 +128,9 @@ async def _board(top: Path) -> AsyncIterator[Board]:
         up = _start(top, "up", "--port", free_port())
         running.callback(up.stop)
         up.until_said("Ctrl-C")
-        home = await home_of(top)
+        home = await find_home(top)
         member = home.membership()
-        async with member.client(home.key()) as client:
+        async with member.open_client(home.key()) as client:
             yield Board(client, member.project)
 
 

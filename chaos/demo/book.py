@@ -17,7 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.programs import SWOOSH, Program, Trouble, free_ports
 from cluster.chaos.result import Ending
@@ -120,8 +120,8 @@ async def play(book: Book, say: Callable[[str], None], *, shown: bool = False) -
     port = str(free_ports(3)[0])
     rules = ("--check", "make test", "--tries", str(TRIES))
     book.type("up", "--nodes", "3", "--port", port, "--tasks", "PLAN.md", *rules, shown=shown)
-    home = await home_of(book.top)
-    while not home.file.exists():
+    home = await find_home(book.top)
+    while not home.cluster_file.exists():
         await asyncio.sleep(0.1)
     nodes, joined = LiveCluster(home.folder / "cluster"), home.membership()
     async with Client(joined.endpoints, key=home.key()) as client:

@@ -18,7 +18,7 @@ from typing import Any
 
 from chaos.demo import scripted_agent
 from chaos.live.tools import git
-from cluster.agents.home import Home, home_of
+from cluster.agents.home import Home, find_home
 from cluster.chaos.programs import SWOOSH, Program, Trouble, free_ports
 from cluster.chaos.result import Ending
 from swoosh.client import Accepted, Board, Rejected, Unavailable
@@ -61,10 +61,10 @@ async def running(folder: Path, log: Path | None = None, nodes: int = 1) -> Asyn
     up = Program(log, *SWOOSH, "up", *cluster, *OPTIONS, cwd=top, variables=own)
     up.start()
     try:
-        home = await home_of(top)
-        while not home.file.exists():
+        home = await find_home(top)
+        while not home.cluster_file.exists():
             await _pause(up)
-        async with home.membership().client(home.key()) as client:
+        async with home.membership().open_client(home.key()) as client:
             demo = Demo(home, up, Board(client, home.membership().project))
             await demo.until("the rules", lambda now: now.board.rules.protected)
             await _add(demo.board, project["tasks"])

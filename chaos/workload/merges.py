@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import IO
 
 from chaos.workload import receipts
-from cluster.agents.git.command import AGENTS_AT
-from cluster.agents.home import home_of
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.receipts.audit import MERGER_EMAIL
@@ -49,7 +49,7 @@ async def take(
     checkout: Path, board: Seen, request: Request, say: Callable[[str], None], queue: MergeQueue | None = None
 ) -> Taken:
     """What `swoosh take` does once it has read the board, with the admin's key."""
-    workspaces = Workspaces(await home_of(checkout), SystemClock(), SandboxMode.OFF)
+    workspaces = Workspaces(await find_home(checkout), SystemClock(), SandboxMode.OFF)
     signer, key = (receipts.identity("admin", "admin", None),), receipts.KEYS["admin"]
     return await Taker(workspaces, board, queue or MergeQueue(), signer, key.sign_statement, request, say).take()
 
@@ -91,7 +91,9 @@ def _write(importer: _Importer, first: Files, work: Mapping[str, Files]) -> dict
     for start in range(0, len(names), BATCH):
         batch, last = [], tip
         for name in names[start : start + BATCH]:
-            last, tree = importer.commit(TARGET, "Write it\n", [last], _commands(work[name]), f"ada{AGENTS_AT}")
+            last, tree = importer.commit(
+                TARGET, "Write it\n", [last], _commands(work[name]), f"ada{AGENT_EMAIL_SUFFIX}"
+            )
             batch.append((name, last, tree))
         for position, (name, commit, tree) in enumerate(batch, 1):
             receipt = receipts.receipt(name, commit, batch[-1][2], position=position, size=len(batch))

@@ -1,8 +1,8 @@
-"""Connects to a repository's cluster, and never to whatever else listens at its recorded address.
+"""Connects to a repository's own cluster, and never to another program that listens at the recorded address.
 
-While a repository's own nodes are stopped, another cluster may have their ports. If that is the original of a copied
-folder, it even accepts the same keys. So a request is sent only while a lock in this very folder shows that its nodes
-run, and it goes to the address that they have at that moment.
+While a repository's nodes are stopped, another cluster may use their ports. If that cluster belongs to the original of
+a copied folder, it even accepts the same keys. So a request is sent only while a lock file in this repository shows
+that its nodes are running, and it goes to the address that they have at that moment.
 """
 
 from __future__ import annotations
@@ -13,49 +13,62 @@ from pathlib import Path
 
 from cluster.agents.copies import refuse_copy
 from cluster.agents.home import Home
-from cluster.agents.names import is_held
+from cluster.agents.names import is_locked
 from swoosh.client import Client, Key, Policy
 from swoosh.client.transport import HttpTransport, NotSent, Reply, Transport
 
 RUNNING_LOCK = "running.lock"
-"""The file in the folder of the nodes that is held while they are run."""
+"""The file in the nodes' folder that is locked while the nodes are running."""
 
 
-def client_of(home: Home, key: Key, policy: Policy | None = None) -> Client:
-    """A client of the repository's cluster. The caller must close it.
+def open_client(home: Home, key: Key, policy: Policy | None = None) -> Client:
+    """Return a client of the repository's cluster. The caller must close it.
 
     Raises:
         OSError, ValueError: the repository belongs to no cluster, or its files cannot be read.
-        IsACopy: it must not use that cluster.
+        CopiedRepositoryError: the repository is a copy, and must not use the cluster of its original.
     """
     refuse_copy(home)
-    member = home.membership()
+    membership = home.membership()
     if not home.nodes_folder.exists():
-        return member.client(key, policy)
-    return Client(member.endpoints, key=key, policy=policy, transport=OwnNodes(home, member.endpoints, HttpTransport()))
+        return membership.open_client(key, policy)
+    return Client(
+        membership.endpoints,
+        key=key,
+        policy=policy,
+        transport=OwnNodesTransport(home, membership.endpoints, HttpTransport()),
+    )
 
 
 def is_stopped(home: Home) -> bool:
-    """Whether the repository has nodes of its own, and they do not serve at its recorded address."""
+    """Return whether the repository has its own nodes, and they are not serving at the recorded address."""
     if not home.nodes_folder.exists():
         return False
-    was_temporary = _temporary_endpoints(home)  # read before and after, since those nodes may start or end meanwhile
-    stores = home.nodes_folder.glob("*/store*/LOCK")  # of nodes that a person or version 0.7 has started
-    has_node = is_held(home.nodes_folder / RUNNING_LOCK) or any(map(_is_locked, stores))
-    return not has_node or bool(was_temporary or _temporary_endpoints(home))
+    # Temporary nodes may start or end at any time, so their file is read both before and after the locks.
+    was_temporary = _read_endpoints_file(home)
+    # These locks show nodes that a person or version 0.7 has started.
+    stores = home.nodes_folder.glob("*/store*/LOCK")
+    has_node = is_locked(home.nodes_folder / RUNNING_LOCK) or any(map(_is_store_locked, stores))
+    return not has_node or bool(was_temporary or _read_endpoints_file(home))
 
 
-def temporary_endpoints(home: Home) -> Sequence[str]:
-    """Where the nodes are, if they run only for some commands. See ``cluster.agents.local.temporary_nodes``."""
-    return _temporary_endpoints(home) if is_held(home.temporary_lock) else ()
+def read_temporary_endpoints(home: Home) -> Sequence[str]:
+    """Return the addresses of the nodes if they are running only to serve a few commands, or else nothing.
+
+    See ``cluster.agents.local.temporary_nodes``.
+    """
+    return _read_endpoints_file(home) if is_locked(home.temporary_lock) else ()
 
 
-def _temporary_endpoints(home: Home) -> list[str]:
+def _read_endpoints_file(home: Home) -> list[str]:
     return home.temporary_lock.read_text().split() if home.temporary_lock.exists() else []
 
 
-def _is_locked(path: Path) -> bool:
-    """Whether another process has RocksDB's lock. This only asks, so it keeps no node from starting."""
+def _is_store_locked(path: Path) -> bool:
+    """Return whether another process holds RocksDB's lock file.
+
+    The lock is only tested and never taken, so this cannot keep a node from starting.
+    """
     with path.open("rb") as file:
         try:
             os.lockf(file.fileno(), os.F_TEST, 0)
@@ -64,38 +77,41 @@ def _is_locked(path: Path) -> bool:
     return False
 
 
-class OwnNodes:
-    """The transport to a repository's own nodes. The client knows them as ``endpoints``, which may be outdated."""
+class OwnNodesTransport:
+    """An HTTP transport that sends each request to the current address of the repository's own nodes.
+
+    ``endpoints`` are the addresses that the client uses in its URLs. They may be outdated.
+    """
 
     def __init__(self, home: Home, endpoints: Sequence[str], inner: Transport, token: str | None = None) -> None:
-        self._home, self._known, self._inner, self._token = home, endpoints, inner, token
+        self._home, self._client_endpoints, self._inner, self._token = home, endpoints, inner, token
 
     def endpoints(self) -> Sequence[str]:
-        """Where requests go now. It is empty while the nodes are stopped."""
+        """Return the current addresses of the nodes, or nothing while they are stopped."""
         return () if is_stopped(self._home) else self._home.membership().endpoints
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
     ) -> Reply:
-        url, headers = self._redirected(url, headers)
+        url, headers = self._redirect(url, headers)
         return await self._inner.request(method, url, headers=headers, body=body, timeout=timeout)
 
     def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
-        url, headers = self._redirected(url, headers)
+        url, headers = self._redirect(url, headers)
         return self._inner.lines(url, headers=headers, idle=idle)
 
     async def close(self) -> None:
         await self._inner.close()
 
-    def _redirected(self, url: str, headers: Mapping[str, str]) -> tuple[str, Mapping[str, str]]:
+    def _redirect(self, url: str, headers: Mapping[str, str]) -> tuple[str, Mapping[str, str]]:
         try:
-            endpoints, token = self.endpoints(), self._token or self._home.membership().token()
+            endpoints, token = self.endpoints(), self._token or self._home.membership().read_token()
         except (OSError, ValueError) as error:  # the folder was moved or deleted meanwhile
             raise NotSent(str(error)) from None
         if not endpoints:
             raise NotSent(f"the nodes of {self._home.top} are not running; `swoosh up` starts them")
-        for number, known in enumerate(self._known):
-            if url.startswith(f"{known}/"):
-                url = endpoints[number % len(endpoints)] + url.removeprefix(known)
+        for number, endpoint in enumerate(self._client_endpoints):
+            if url.startswith(f"{endpoint}/"):
+                url = endpoints[number % len(endpoints)] + url.removeprefix(endpoint)
                 break
         return url, {**headers, "Authorization": f"Bearer {token}"} if token else headers

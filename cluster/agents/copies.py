@@ -1,7 +1,8 @@
-"""Tells a repository from a copy of its folder, such as one made by `cp -a` or a backup that was restored beside it.
+"""Detects whether a repository is a copy, such as one made by `cp -a` or a backup restored beside the original.
 
-A copy has the original's keys and the address of its cluster. So ``.git/swoosh/identity`` records where the folder is.
-A folder that is elsewhere now is a copy if the original is still on this machine. Otherwise it has been moved.
+A copy has the original's keys and the address of its cluster. So the file ``.git/swoosh/identity`` records the path of
+its folder. A folder that is now at another path is a copy if the original is still on this machine. Otherwise it has
+been moved.
 """
 
 from __future__ import annotations
@@ -11,74 +12,81 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.agents.home import Home, known_folders
+from cluster.agents.home import Home, list_registered_folders
 from cluster.runtime.durable import new_file
 from swoosh.client import ClientError
 
-_FILE = "identity"
+_IDENTITY_FILE = "identity"
 
 
-class Identity(NamedTuple):
-    """Where a ``.git/swoosh`` was first used, which a move does not change, and where it was used last."""
+class FolderIdentity(NamedTuple):
+    """The paths at which a ``.git/swoosh`` folder was first and last used. A move does not change the first path."""
 
     first_path: str
     last_path: str
 
 
-class IsACopy(ClientError):
-    """The repository is a copy of one whose cluster runs elsewhere, and would act there under the same names."""
+class CopiedRepositoryError(ClientError):
+    """The repository is a copy, and would act in the original's cluster with the original's keys and agent names."""
 
 
-def identity_of(home: Home) -> Identity:
-    """The recorded identity, or the one that the repository will get."""
-    return _recorded(home.folder) or Identity(str(home.folder), str(home.folder))
+def read_identity(home: Home) -> FolderIdentity:
+    """Return the recorded identity of the repository. If it has none yet, return the one that it will get."""
+    return _read_identity_file(home.folder) or FolderIdentity(str(home.folder), str(home.folder))
 
 
-def original_of(home: Home) -> Path | None:
-    """The git folder of which this repository is a copy, as long as both have the same key and cluster address."""
-    own = _recorded(home.folder)
-    if home.is_workspace or not home.file.exists() or (own and own.last_path == str(home.folder)):
+def find_original(home: Home) -> Path | None:
+    """Return the git folder of the original if this repository is a copy, or else None.
+
+    A repository counts as a copy only as long as it has the same key and cluster address as the original.
+    """
+    identity = _read_identity_file(home.folder)
+    if home.is_workspace or not home.cluster_file.exists() or (identity and identity.last_path == str(home.folder)):
         return None
-    here, others, files = (
+    folder, candidates, files = (
         home.folder.resolve(),
-        [each.resolve() for each in known_folders()],
-        [home.file.name, "key.pem"],
+        [each.resolve() for each in list_registered_folders()],
+        [home.cluster_file.name, "key.pem"],
     )
-    if own:
-        others.insert(0, Path(own.last_path))
-        others = [each for each in others if (found := _recorded(each)) and found.first_path == own.first_path]
-    elif here in others:
+    if identity:
+        candidates.insert(0, Path(identity.last_path))
+        candidates = [
+            each
+            for each in candidates
+            if (other_identity := _read_identity_file(each)) and other_identity.first_path == identity.first_path
+        ]
+    elif folder in candidates:
         return None
     else:  # version 0.7 recorded no identity, but gave each repository a token of its own
         files.append("page-token")
-    for other in others:
+    for other in candidates:
         with suppress(OSError):
-            if not other.samefile(here) and all(
-                (other / name).read_bytes() == (here / name).read_bytes() for name in files
+            if not other.samefile(folder) and all(
+                (other / name).read_bytes() == (folder / name).read_bytes() for name in files
             ):
                 return other.parent
     return None
 
 
 def refuse_copy(home: Home) -> None:
-    """Raise ``IsACopy`` for a copy that has no nodes, and so no board, of its own."""
-    if not home.nodes_folder.exists() and (original := original_of(home)):
-        raise IsACopy(
+    """Raise ``CopiedRepositoryError`` if the repository is a copy, and has no nodes and so no board of its own."""
+    if not home.nodes_folder.exists() and (original := find_original(home)):
+        raise CopiedRepositoryError(
             f"{home.git_folder} is a copy of {original}, and would take its tasks. Work in the original, or delete "
             "that if the copy replaces it. To use both, join again here with `swoosh join` or `swoosh up --join`"
         )
 
 
 def record_identity(home: Home, *, is_new: bool = False) -> None:
-    """Record where the repository is now. With ``is_new``, a copy becomes a repository of its own."""
-    identity = Identity(str(home.folder) if is_new else identity_of(home).first_path, str(home.folder))
-    if identity != _recorded(home.folder):
-        with new_file(home.folder / _FILE) as draft:
+    """Record the current path of the repository. With ``is_new``, a copy becomes an independent repository."""
+    identity = FolderIdentity(str(home.folder) if is_new else read_identity(home).first_path, str(home.folder))
+    if identity != _read_identity_file(home.folder):
+        with new_file(home.folder / _IDENTITY_FILE) as draft:
             draft.write_text(json.dumps(identity._asdict()))  # msgspec would refuse paths that are no UTF-8
     home.register()
 
 
-def _recorded(folder: Path) -> Identity | None:
+def _read_identity_file(folder: Path) -> FolderIdentity | None:
     with suppress(OSError, ValueError, TypeError):
-        return Identity(**json.loads((folder / _FILE).read_bytes()))
+        return FolderIdentity(**json.loads((folder / _IDENTITY_FILE).read_bytes()))
     return None

@@ -1,7 +1,8 @@
-"""The tokens of forges that this process holds, and who may use them.
+"""Stores the forge tokens that this process has read, and controls which programs may use them.
 
-Like the environment that they were taken from, they belong to the whole process. Three places ask here: git, which may
-use a token to fetch and push; the sandbox, which hides the files that have one; and the scrubber of transcripts.
+Like the environment variables that they come from, the tokens belong to the whole process. Three parts use this module:
+git, which may fetch and push with a token; the sandbox, which hides the token files; and the code that removes secrets
+from transcripts.
 """
 
 from __future__ import annotations
@@ -15,15 +16,15 @@ from urllib.parse import urlsplit
 from cluster.runtime import system
 
 _TOKEN_CHARS_MIN = 16
-"""A shorter one is no real token, and would be found in ordinary text."""
-_TALKS_TO_A_REMOTE = ("ls-remote", "fetch", "push", "lfs")
+"""A shorter string is not a real token, and could occur in ordinary text."""
+_REMOTE_COMMANDS = ("ls-remote", "fetch", "push", "lfs")
 _VARIABLE = "SWOOSH_GIT_CREDENTIAL"
-_HELPER = f'!answer() {{ test "$1" != get || printf "%s\\n" "${_VARIABLE}"; }}; answer'
+_CREDENTIAL_HELPER = f'!answer() {{ test "$1" != get || printf "%s\\n" "${_VARIABLE}"; }}; answer'
 
 
 @dataclass(frozen=True, slots=True)
 class GitLogin:
-    """What git gives to the server of ``address``, an http or https URL, when that asks for a password."""
+    """The user name and token with which git logs in to the server of ``address``, which is an http or https URL."""
 
     address: str
     user: str
@@ -31,16 +32,16 @@ class GitLogin:
 
 
 @dataclass(slots=True)
-class Held:
-    """What no agent, check or hook may see.
+class ForgeCredentials:
+    """The forge tokens of this process, which no agent, check or git hook may see.
 
     Attributes:
-        is_guarding: whether a forge is in use, so that a sandbox hides the usual places of tokens.
-        variables: those with tokens that were taken out of the environment.
-        tokens: all that this process has found, also those that have been replaced since.
-        files: the token files, which a sandbox hides.
-        logins: by the git folder of the repository whose fetches and pushes use them.
-        renewals: by the same folder, what looks for the token again, and puts it into ``logins``.
+        is_guarding: whether a forge is in use, so that sandboxes hide the usual locations of tokens.
+        variables: the token variables that were removed from the environment.
+        tokens: all tokens that this process has read, including those that have been replaced since.
+        files: the token files, which sandboxes hide.
+        logins: the login for fetches and pushes, by the git folder of the repository.
+        renewals: the function that reads the token again and updates ``logins``, by the same folder.
     """
 
     is_guarding: bool = False
@@ -51,53 +52,59 @@ class Held:
     renewals: dict[Path, Callable[[], Awaitable[object]]] = field(default_factory=dict)
 
     def guard(self, variables: Iterable[str]) -> None:
-        """From now on, keep all tokens and these variables from the programs that this process starts.
+        """From now on, hide all tokens and these environment variables from the programs that this process starts.
 
-        On Linux, other programs of the user then cannot read this process's memory or first environment either.
+        On Linux, the user's other programs then cannot read this process's memory or initial environment either.
         """
         self.is_guarding = True
         system.forbid_dumps()
         self.variables |= {name: os.environ.pop(name) for name in variables if name in os.environ}
 
     def add(self, token: str) -> None:
-        """Note a token. While guarding, variables of any name that contain it leave the environment."""
+        """Register a token. After ``guard``, also remove every environment variable that contains a token."""
         self.tokens.add(token)
         for name, value in list(os.environ.items()) if self.is_guarding else ():
-            if self.is_in(value) and not name.startswith("GIT_CONFIG_"):  # git fails if one of those is missing
+            if self.contains_token(value) and not name.startswith(
+                "GIT_CONFIG_"
+            ):  # git fails if one of those is missing
                 del os.environ[name]
 
-    def is_in(self, text: str) -> bool:
-        """Whether a text contains a token."""
-        return self.removed_from(text) != text
+    def contains_token(self, text: str) -> bool:
+        return self.remove_tokens(text) != text
 
-    def removed_from(self, text: str) -> str:
-        """The text without the tokens."""
+    def remove_tokens(self, text: str) -> str:
+        """Return the text with all registered tokens removed."""
         for token in self.tokens:
             text = text.replace(token, "") if len(token) >= _TOKEN_CHARS_MIN else text
         return text
 
-    def for_git(self, folder: Path, command: str) -> tuple[tuple[str, ...], dict[str, str]]:
-        """The options and the variables with which this git command, run in ``folder``, can log in to its remote.
+    def git_login_options(self, folder: Path, command: str) -> tuple[tuple[str, ...], dict[str, str]]:
+        """Return the options and environment variables that let a git command in ``folder`` log in to its remote.
 
-        No hook runs then. The user's own credential helpers are left out, because they would store the token.
+        The options turn off git hooks. They also turn off the user's credential helpers, which would store the token.
         """
-        if not self.logins or command not in _TALKS_TO_A_REMOTE or not (login := self.login(folder)):
+        if not self.logins or command not in _REMOTE_COMMANDS or not (login := self.find_login(folder)):
             return (), {}
         parts = urlsplit(login.address)
         helper = f"credential.{parts.scheme}://{parts.netloc.rpartition('@')[2]}.helper"
-        settings = (f"{helper}=", f"{helper}={_HELPER}", f"core.hooksPath={os.devnull}", "maintenance.auto=false")
+        settings = (
+            f"{helper}=",
+            f"{helper}={_CREDENTIAL_HELPER}",
+            f"core.hooksPath={os.devnull}",
+            "maintenance.auto=false",
+        )
         options = tuple(word for setting in settings for word in ("-c", setting))
         return options, {_VARIABLE: f"username={login.user}\npassword={login.token}"}
 
-    def login(self, folder: Path) -> GitLogin | None:
-        """The login that git uses in ``folder``. None if it uses its own credentials."""
+    def find_login(self, folder: Path) -> GitLogin | None:
+        """Return the login for the repository in ``folder``, or None if git uses its own credentials there."""
         return self.logins.get(folder) or self.logins.get(folder / ".git")
 
-    async def renewed_login(self, folder: Path) -> GitLogin | None:
-        """As ``login``, after the token has been read or renewed again."""
+    async def renew_login(self, folder: Path) -> GitLogin | None:
+        """Read or renew the token for the repository in ``folder``, and return the resulting login, if any."""
         if renew := self.renewals.get(folder) or self.renewals.get(folder / ".git"):
             await renew()
-        return self.login(folder)
+        return self.find_login(folder)
 
 
-HELD = Held()
+CREDENTIALS = ForgeCredentials()

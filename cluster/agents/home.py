@@ -1,21 +1,21 @@
-"""What SWOOSH keeps about a repository: which cluster it belongs to, as which project, and the keys.
+"""Manages the folder ``.git/swoosh``, which holds a repository's cluster address, project name and keys.
 
-It lies in the repository's own git folder, so every worktree finds it, no file of the project changes, and a second
-``swoosh up`` goes on where the first one stopped:
+The folder is inside the repository's git folder. So every worktree finds it, no file of the project changes, and a
+second ``swoosh up`` continues where the first one stopped. It contains:
 
     .git/swoosh/cluster.toml    endpoints, project, key: what commands need that run inside the repository
     .git/swoosh/key.pem         the person's key
     .git/swoosh/token           that key's read token, if the nodes ask for one
     .git/swoosh/keys/*.pem      the key that was made for each invitation, and the person's earlier keys
     .git/swoosh/admins          the public keys of the admins of a cluster that was joined, which `swoosh audit` trusts
-    .git/swoosh/agents/*.pem    one key per agent, made when it first comes
+    .git/swoosh/agents/*.pem    one key per agent, created when the agent first starts
     .git/swoosh/cluster/        the nodes, if `swoosh up` runs them
-    .git/swoosh/identity        where this folder belongs, which tells it from a copy
+    .git/swoosh/identity        the path of this folder, by which a copy is recognized
     .git/swoosh/outside-keys/   links to keys and cluster directories elsewhere, which sandboxes hide
     .git/swoosh/workspaces/     a record of each workspace; the workspaces themselves are elsewhere
 
 A workspace is a repository with a ``.git/swoosh`` of its own. There ``key.pem`` is the agent's key, and the file
-``workspace`` has the agent's public name.
+``workspace`` contains the agent's public name.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ from typing import NamedTuple
 import msgspec
 
 from cluster.agents.git.command import GitError, git
-from cluster.agents.interfaces import Identity
-from cluster.agents.names import is_held, word_of
+from cluster.agents.interfaces import AgentIdentity
+from cluster.agents.names import is_locked, to_agent_name
 from cluster.agents.receipts.registry import read_identities, register, with_certificate
 from cluster.runtime.durable import new_file
 from cluster.security.secret_files import write_private
@@ -48,7 +48,10 @@ _WORKSPACE, _TOKEN_FILE, _REGISTERED, _ADMINS = "workspace", "token", "repositor
 
 
 class Membership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How to reach a cluster, as a file. Paths may begin with ``~`` and are relative to the file."""
+    """The content of a file such as ``cluster.toml``, which says how to reach a cluster and a project in it.
+
+    Paths may begin with ``~``, and are relative to the file.
+    """
 
     endpoints: tuple[str, ...] = ()
     project: str = ""
@@ -57,49 +60,50 @@ class Membership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @classmethod
     def read(cls, path: Path) -> Membership:
-        """The content of a file, with whole paths.
+        """Read a membership file, and make its paths absolute.
 
         Raises:
-            OSError: it cannot be read.
-            ValueError: it is damaged; the text says how.
+            OSError: the file cannot be read.
+            ValueError: the file is damaged. The message says how.
         """
-        said = msgspec.convert(text.parse_toml(text.decode(path.read_bytes())), cls)
+        stored = msgspec.convert(text.parse_toml(text.decode(path.read_bytes())), cls)
         key, token_file = (
-            str(path.parent / Path(each).expanduser()) if each else "" for each in (said.key, said.token_file)
+            str(path.parent / Path(each).expanduser()) if each else "" for each in (stored.key, stored.token_file)
         )
-        return cls(said.endpoints, said.project, key, token_file)
+        return cls(stored.endpoints, stored.project, key, token_file)
 
-    def toml(self) -> bytes:
-        """The content of the file."""
+    def to_toml(self) -> bytes:
         return "".join(
             f"{name} = {json.dumps(value)}\n" for name, value in msgspec.structs.asdict(self).items()
         ).encode()
 
-    def client(self, key: Key, policy: Policy | None = None) -> Client:
-        """A client that signs with ``key``, and shows the token if the nodes ask for one. The caller must close it.
+    def open_client(self, key: Key, policy: Policy | None = None) -> Client:
+        """Return a client that signs with ``key``, and sends the read token if there is one.
+
+        The caller must close the client.
 
         Raises:
             OSError: the token cannot be read.
         """
-        return Client(self.endpoints, key=key, token=self.token(), policy=policy)
+        return Client(self.endpoints, key=key, token=self.read_token(), policy=policy)
 
-    def token(self) -> str | None:
-        """The token that the nodes want for reads, if any.
+    def read_token(self) -> str | None:
+        """Return the token that the nodes require for reads, or None if they require none.
 
         Raises:
-            OSError: it cannot be read.
+            OSError: the token file cannot be read.
         """
         return Path(self.token_file).read_text().strip() if self.token_file else None
 
 
 class Home(NamedTuple):
-    """A repository and the folder in which SWOOSH keeps what belongs to it.
+    """A git repository and its folder ``.git/swoosh``, where SWOOSH stores its own files.
 
     Attributes:
-        top: the folder with the user's files, or the repository itself if it is bare.
-        folder: ``swoosh`` in the git folder that all worktrees share.
-        remote: where machines share their branches, named by the git setting ``swoosh.remote``. Without it, everybody
-            works in this repository.
+        top: the top folder of the working tree, or the repository itself if it is bare.
+        folder: the folder ``swoosh`` in the git folder that all worktrees share.
+        remote: the remote through which machines share their branches, from the git setting ``swoosh.remote``. If it is
+            empty, everybody works in this repository.
     """
 
     top: Path
@@ -107,8 +111,8 @@ class Home(NamedTuple):
     remote: str = ""
 
     @property
-    def file(self) -> Path:
-        """``cluster.toml``."""
+    def cluster_file(self) -> Path:
+        """The path of ``cluster.toml``, which names the repository's cluster and project."""
         return self.folder / "cluster.toml"
 
     @property
@@ -117,9 +121,9 @@ class Home(NamedTuple):
         return self.folder.parent
 
     @property
-    def worktrees(self) -> Path:
-        """This repository's folder in the user's cache. Up to version 0.6, the worktrees of agents were there."""
-        return _cached(str(self.git_folder), self.top.name)
+    def cache_folder(self) -> Path:
+        """This repository's folder in the user's cache. Up to version 0.6, it held the worktrees of agents."""
+        return _repository_cache_folder(str(self.git_folder), self.top.name)
 
     @property
     def is_workspace(self) -> bool:
@@ -127,129 +131,140 @@ class Home(NamedTuple):
         return (self.folder / _WORKSPACE).is_file()
 
     @property
-    def identity(self) -> str | None:
+    def agent_name(self) -> str | None:
         """The public name of the agent whose workspace this is. None for a check and for the user's repository."""
         return ((self.folder / _WORKSPACE).read_text() or None) if self.is_workspace else None
 
     @property
     def is_up(self) -> bool:
         """Whether `swoosh up` runs for this repository."""
-        return is_held(self.lock)
+        return is_locked(self.up_lock)
 
     @property
-    def lock(self) -> Path:
-        """The file that `swoosh up` holds while it runs."""
+    def up_lock(self) -> Path:
+        """The file that `swoosh up` locks while it runs."""
         return self.folder / "lock"
 
     @property
     def nodes_folder(self) -> Path:
-        """The files of the repository's own nodes. It does not exist if the cluster runs elsewhere."""
+        """The folder of the repository's own nodes. It does not exist if the cluster runs elsewhere."""
         return self.folder / "cluster"
 
     @property
     def temporary_lock(self) -> Path:
-        """The file that is held while the nodes run only for some commands. It then contains their endpoints."""
+        """The file that is locked while the nodes run only to serve a few commands. It contains their endpoints."""
         return self.folder / "temporary.lock"
 
     @property
     def merge_lock(self) -> Path:
-        """The file that a merger holds while it runs."""
-        return self.worktrees / "merge.lock"
+        """The file that a merger locks while it runs."""
+        return self.cache_folder / "merge.lock"
 
     def membership(self) -> Membership:
-        """Which cluster and project the repository belongs to.
+        """Read which cluster and project the repository belongs to.
 
         Raises:
-            FileNotFoundError: to none yet; the text says what to do.
-            ValueError: the file is damaged; the text says how.
+            FileNotFoundError: the repository belongs to no cluster yet. The message says what to do.
+            ValueError: ``cluster.toml`` is damaged. The message says how.
         """
-        if not self.file.exists():
+        if not self.cluster_file.exists():
             raise FileNotFoundError(f"{self.top} belongs to no cluster yet; run `swoosh up` there first")
-        return Membership.read(self.file)
+        return Membership.read(self.cluster_file)
 
     def join(self, membership: Membership, key: Key, token: str | None = None) -> None:
-        """Record the cluster, the person's key and that key's own read ``token``, in place of earlier ones."""
-        _write(self.folder / "key.pem", key.pem())  # the person may have no other copy
+        """Store the cluster's address, the person's key and that key's read ``token``, replacing any earlier ones."""
+        _write_private_file(self.folder / "key.pem", key.pem())  # the person may have no other copy
         if token is not None:
-            _write(self.folder / _TOKEN_FILE, token.encode())
+            _write_private_file(self.folder / _TOKEN_FILE, token.encode())
             membership = msgspec.structs.replace(membership, token_file=_TOKEN_FILE)
-        _write(self.file, msgspec.structs.replace(membership, key="key.pem").toml())
+        _write_private_file(self.cluster_file, msgspec.structs.replace(membership, key="key.pem").to_toml())
 
     def key_for_invitation(self, invitation: str) -> Key:
-        """The key with which this repository joins by the invitation with this principal. It is made only once."""
-        return _stored_key(self._kept_key(invitation))
+        """Return the key with which this repository accepts an invitation, and create the key on first use.
 
-    def retire_keys(self, *, but: Key) -> None:
-        """Prepare for another key of the person: keep a copy of the present one, and delete those of its agents, which
-        are revoked together with it."""
-        present = self.folder / "key.pem"
-        if present.exists() and (key := Key.load(present)).principal != but.principal:
-            _write(self._kept_key(key.principal), key.pem())
+        ``invitation`` is the invitation's principal (its public key).
+        """
+        return _load_or_create_key(self._stored_key_file(invitation))
+
+    def retire_keys(self, *, new_key: Key) -> None:
+        """Prepare to replace the person's key with ``new_key``.
+
+        Keep a copy of the current key, and delete the keys of its agents, which are revoked together with it.
+        """
+        current = self.folder / "key.pem"
+        if current.exists() and (key := Key.load(current)).principal != new_key.principal:
+            _write_private_file(self._stored_key_file(key.principal), key.pem())
             self.delete_agent_keys()
 
     def delete_agent_keys(self) -> None:
-        """Let the agents of this repository get new keys."""
+        """Delete the keys of this repository's agents, so that each agent gets a new key when it next starts."""
         for path in (self.folder / "agents").glob("*.pem"):
             path.unlink()
 
     def hide_from_agents(self, path: Path) -> None:
-        """Have sandboxes hide a key file outside this folder, or the keys in a cluster's directory."""
+        """Make sandboxes hide ``path``, which is a key file outside this folder or a cluster's directory with keys."""
         link = self.folder / OUTSIDE_KEYS / digest_hex("folder", bytes(path.resolve()))[:16]
         link.parent.mkdir(mode=0o700, exist_ok=True)
         with suppress(FileExistsError):
             link.symlink_to(path.resolve())
 
-    def _kept_key(self, principal: str) -> Path:
+    def _stored_key_file(self, principal: str) -> Path:
         return self.folder / "keys" / f"{principal[-16:]}.pem"
 
-    def trust(self, admins: Iterable[str]) -> None:
-        """Record the public keys of the cluster's admins, in place of earlier ones."""
-        _write(self.folder / _ADMINS, "".join(f"{key}\n" for key in admins).encode())
+    def record_admin_keys(self, admins: Iterable[str]) -> None:
+        """Store the public keys of the cluster's admins, replacing any earlier ones."""
+        _write_private_file(self.folder / _ADMINS, "".join(f"{key}\n" for key in admins).encode())
 
     def trusted_keys(self) -> list[str]:
-        """The public keys that an audit trusts here: the person's, and those of their cluster's admins.
+        """Return the public keys that `swoosh audit` trusts here: the person's key and those of the cluster's admins.
 
-        A workspace has none, since its key is an agent's.
+        A workspace trusts no keys, since its own key belongs to an agent.
 
         Raises:
             OSError: a file cannot be read.
             ValueError: a file is damaged.
         """
-        if self.is_workspace or not self.file.exists():
+        if self.is_workspace or not self.cluster_file.exists():
             return []
         admins = self.folder / _ADMINS
         return [self.key().principal, *(admins.read_text().split() if admins.exists() else ())]
 
     def register(self) -> None:
-        """Make this repository one of the ``known_folders``, so that the sandboxes of all others hide its keys."""
-        link = cache_folder() / _REGISTERED / self.worktrees.name
+        """Add this repository to the list in the user's cache, so that sandboxes of other repositories hide
+        its keys.
+        """
+        link = user_cache_folder() / _REGISTERED / self.cache_folder.name
         with suppress(OSError):  # it is registered already, or the cache cannot be written
             link.parent.mkdir(parents=True, exist_ok=True)
             link.symlink_to(self.folder)
 
-    def extend_to(self, workspace: Path, agent: Identity | None) -> None:
-        """Make `swoosh` commands in a new workspace use this repository's cluster, with no key but the agent's.
+    def configure_workspace(self, workspace: Path, agent: AgentIdentity | None) -> None:
+        """Configure a new workspace so that `swoosh` commands there use this repository's cluster.
+
+        The workspace gets the agent's key and no other.
 
         Raises:
             OSError: the key or the token cannot be copied.
             ValueError: ``cluster.toml`` is damaged.
         """
-        private = Home(workspace, workspace / ".git" / "swoosh")
-        private.folder.mkdir(mode=0o700)
-        (private.folder / _WORKSPACE).write_text(agent.public_name if agent else "")
-        if not self.file.exists():
+        workspace_home = Home(workspace, workspace / ".git" / "swoosh")
+        workspace_home.folder.mkdir(mode=0o700)
+        (workspace_home.folder / _WORKSPACE).write_text(agent.public_name if agent else "")
+        if not self.cluster_file.exists():
             return
-        known, key, token = self.membership(), "", ""
+        membership, key, token = self.membership(), "", ""
         if agent and agent.key_file:
             key = "key.pem"
-            write_private(private.folder / key, agent.key_file.read_bytes())
-        if known.token_file:
+            write_private(workspace_home.folder / key, agent.key_file.read_bytes())
+        if membership.token_file:
             token = _TOKEN_FILE
-            write_private(private.folder / token, Path(known.token_file).read_bytes())
-        private.file.write_bytes(Membership(known.endpoints, known.project, key, token).toml())
+            write_private(workspace_home.folder / token, Path(membership.token_file).read_bytes())
+        workspace_home.cluster_file.write_bytes(
+            Membership(membership.endpoints, membership.project, key, token).to_toml()
+        )
 
     def key(self) -> Key:
-        """The person's key, or in a workspace that of its agent.
+        """Load the person's key, or the agent's key if this is a workspace.
 
         Raises:
             PermissionError: this is a workspace without a key.
@@ -259,114 +274,124 @@ class Home(NamedTuple):
             raise PermissionError(f"{self.top} is a workspace without a key; run this in your own checkout")
         return Key.load(path)
 
-    def key_file(self, name: str) -> Path:
-        """Where the key of an agent of this machine is."""
+    def agent_key_file(self, name: str) -> Path:
+        """Return the path of the key file of the agent with this local name."""
         return self.folder / "agents" / f"{name}.pem"
 
-    async def agent_key(self, name: str, client: Client, project: str) -> tuple[Key, str]:
-        """The key of an agent of this machine, and the name under which the cluster knows it. A new agent gets a key,
-        and ``client`` registers it for the project. An invited key appends its own name. An admin appends that of this
-        machine if an agent elsewhere has the same name.
+    async def register_agent(self, name: str, client: Client, project: str) -> tuple[Key, str]:
+        """Return the key of a local agent and its name in the cluster. Register the agent first if it is new.
+
+        A new agent gets a key, which ``client`` registers for the project. If the client's key was invited, its name is
+        appended to the agent's name. If it is an admin's key, and an agent elsewhere has the same name, the name of
+        this machine is appended.
 
         Raises:
-            PermissionError: the cluster did not register it; the text says why.
-            Unavailable: no node answered in time.
+            PermissionError: the cluster refused to register the agent. The message says why.
+            Unavailable: no node responded in time.
         """
-        key, known = _stored_key(self.key_file(name)), await read_identities(client)
-        if key.principal in known:
-            return key, known[key.principal].name
+        key, identities = _load_or_create_key(self.agent_key_file(name)), await read_identities(client)
+        if key.principal in identities:
+            return key, identities[key.principal].name
         propose = partial(client.propose, idem_key=f"agent:{key.principal[-64:]}", on_stale="resubmit")
-        person = known.get(client.principal)
+        person = identities.get(client.principal)
         if person is not None and delegation.REGISTRAR in person.roles:
             agent = delegation.agent_of(person, name)
             step = partial(propose, "AGENT_REGISTERED", inputs={"principal": key.principal, "name": name})
             name, outcome = agent.name, await with_certificate(client, key.principal, agent, step)
         else:
-            if any(each.name == name for each in known.values()):
-                name = f"{name}-{word_of(platform.node())}"
+            if any(each.name == name for each in identities.values()):
+                name = f"{name}-{to_agent_name(platform.node())}"
             outcome = await register(client, key.principal, state.Identity(name, AGENT_ROLES, (project,)), propose)
         if isinstance(outcome, Refused) and outcome.code != Code.IDEM_KEY_REUSED:
-            add = f"swoosh identity add {name} {key.principal} --role agent --key admin.pem"
+            command = f"swoosh identity add {name} {key.principal} --role agent --key admin.pem"
             raise PermissionError(
-                f"the agent {name} is not registered: {outcome}. To register it, an admin runs: {add}"
+                f"the agent {name} is not registered: {outcome}. To register it, an admin runs: {command}"
             )
         if not isinstance(outcome, Accepted | Refused):
             raise Unavailable(str(outcome.reason))
         return key, name
 
 
-def _stored_key(path: Path) -> Key:
-    """The key in a file, which is made if there is none."""
+def _load_or_create_key(path: Path) -> Key:
+    """Load the key from a file. If the file is missing or empty, generate a key and store it there first."""
     if not path.exists() or not path.stat().st_size:  # older versions left it empty when they were killed
-        _write(path, Key.generate().pem())
+        _write_private_file(path, Key.generate().pem())
     return Key.load(path)
 
 
-def _write(path: Path, data: bytes) -> None:
-    """Replace a file that only its owner may read. It is on the disk when this returns: the cluster knows the key."""
+def _write_private_file(path: Path, data: bytes) -> None:
+    """Replace a file with one that only its owner may read.
+
+    The data is on the disk when this returns, so a crash cannot lose a key that the cluster already knows.
+    """
     path.parent.mkdir(mode=0o700, exist_ok=True)
     with new_file(path) as draft:
         draft.unlink(missing_ok=True)
         write_private(draft, data)
 
 
-async def home_of(path: Path) -> Home:
-    """The home of the repository that contains ``path``.
+async def find_home(path: Path) -> Home:
+    """Return the ``Home`` of the git repository that contains ``path``.
 
     Raises:
-        GitError: it is in no repository, or git is missing.
+        GitError: the path is not in a repository, or git is not installed.
     """
-    above = {"GIT_CEILING_DIRECTORIES": os.environ.get("GIT_CEILING_DIRECTORIES", "")}
+    variables = {"GIT_CEILING_DIRECTORIES": os.environ.get("GIT_CEILING_DIRECTORIES", "")}
     try:
-        words = ("rev-parse", "--path-format=absolute", "--git-common-dir", "--is-bare-repository")
-        folder, bare = (await git(path, *words, **above)).splitlines()
-        top = folder if bare == "true" else await git(path, "rev-parse", "--show-toplevel", **above)
+        arguments = ("rev-parse", "--path-format=absolute", "--git-common-dir", "--is-bare-repository")
+        folder, bare = (await git(path, *arguments, **variables)).splitlines()
+        top = folder if bare == "true" else await git(path, "rev-parse", "--show-toplevel", **variables)
     except GitError as error:
         if "not a git repository" in str(error):
             raise GitError(f"{path} is not in a git repository; go to one, or make one with `git init`") from None
         raise
-    remote = await git(path, "config", "--default", "", "--get", "swoosh.remote", **above)
+    remote = await git(path, "config", "--default", "", "--get", "swoosh.remote", **variables)
     return Home(Path(top), Path(folder) / "swoosh", remote)
 
 
-async def keys_to_trust(home: Home) -> list[str]:
-    """The keys that an audit trusts by default. A clone gets neither git settings nor ``.git/swoosh``."""
+async def read_trusted_keys(home: Home) -> list[str]:
+    """Return the public keys that `swoosh audit` trusts by default.
+
+    They come from ``.git/swoosh`` and the git setting ``swoosh.trust``. Cloning a repository copies neither.
+    """
     settings = await git(home.top, "config", "--null", "--list")
     configured = [each.partition("\n")[2] for each in settings.split("\0") if each.startswith("swoosh.trust\n")]
     return [*home.trusted_keys(), *" ".join(configured).split()]
 
 
-async def clone_of(address: str) -> Home:
-    """The home of a repository that lies elsewhere: a bare repository in the user's cache folder, which shares the
-    branches of the other one and fetches them when they are needed.
+async def open_cached_clone(address: str) -> Home:
+    """Return the ``Home`` of a local stand-in for the remote repository at ``address``.
+
+    The stand-in is a bare repository in the user's cache, which is created on first use. It fetches the remote's
+    branches when they are needed.
     """
-    folder = _cached(address, address.rstrip("/").rpartition("/")[2]) / "clone.git"
+    folder = _repository_cache_folder(address, address.rstrip("/").rpartition("/")[2]) / "clone.git"
     folder.mkdir(parents=True, exist_ok=True)
     await git(folder, "init", "--quiet", "--bare")
     await git(folder, "config", "remote.origin.url", address)
     await git(folder, "config", "swoosh.remote", "origin")
-    return await home_of(folder)
+    return await find_home(folder)
 
 
-def cache_folder() -> Path:
-    """SWOOSH's folder in the user's cache (XDG Base Directory Specification)."""
+def user_cache_folder() -> Path:
+    """Return SWOOSH's folder in the user's cache, following the XDG Base Directory Specification."""
     return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "swoosh"
 
 
-def known_folders() -> list[Path]:
-    """Links to the ``.git/swoosh`` of each repository in which `swoosh up` has run. Some may be gone.
+def list_registered_folders() -> list[Path]:
+    """Return links to the ``.git/swoosh`` of each repository in which `swoosh up` has run.
 
-    Up to version 0.6, the only links were those that reserve ports.
+    Some of these folders may no longer exist. Up to version 0.6, the only links were those that reserve ports.
     """
-    return [link for name in (_REGISTERED, "ports") for link in (cache_folder() / name).glob("*")]
+    return [link for name in (_REGISTERED, "ports") for link in (user_cache_folder() / name).glob("*")]
 
 
 def config_folder() -> Path:
-    """The folder with the files of named clusters, which ``--cluster NAME`` reads."""
+    """Return the folder with the files of named clusters, which ``--cluster NAME`` reads."""
     return Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "swoosh"
 
 
-def _cached(path: str, name: str) -> Path:
-    """A repository's folder in the cache. Digits from its path keep repositories of the same name apart."""
+def _repository_cache_folder(path: str, name: str) -> Path:
+    """Return a repository's folder in the cache. A hash of its path keeps repositories of the same name apart."""
     digits = digest_hex("folder", os.fsencode(path))[:8]
-    return cache_folder() / f"{name.removesuffix('.git') or 'repository'}-{digits}"
+    return user_cache_folder() / f"{name.removesuffix('.git') or 'repository'}-{digits}"

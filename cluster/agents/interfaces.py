@@ -1,4 +1,4 @@
-"""What the drivers need from a repository and from an agent's program.
+"""Defines the interfaces that drivers need from a repository and from an agent's program.
 
 ``cluster.agents.workspace`` implements the repository with git, and ``cluster.agents.runner.launcher`` runs real
 programs. The simulation has a fake of each. One contract suite runs against both repositories.
@@ -30,31 +30,31 @@ from swoosh.state import AgentRequest, AttemptRole, TaskRules, Usage
 
 
 class RepositoryError(Exception):
-    """The repository or a workspace cannot do what was asked. The text says why, and what to do."""
+    """An operation on the repository or on a workspace has failed. The message says why, and what to do."""
 
 
-class RemoteAway(RepositoryError):
-    """The remote that machines share did not answer. The same call may be made again."""
+class RemoteUnavailable(RepositoryError):
+    """The remote that machines share did not respond. The call may be retried."""
 
 
 class SetupFailed(RepositoryError):
-    """The setup command failed. The text has its last lines."""
+    """The setup command failed. The message contains the last lines of its output."""
 
 
 class SetupInterrupted(SetupFailed):
-    """A package manager was killed, did not end, or had no network. That says nothing about the work."""
+    """A package manager was killed, timed out, or had no network. This does not mean that the work is wrong."""
 
 
 class MergeMissing(RepositoryError):
-    """The base branch lacks the merge of a task that another one comes after. Only a person can change that."""
+    """The base branch lacks the merge of a task that this task depends on. Only a person can repair that."""
 
 
-class DependenciesUnfit(RepositoryError):
-    """A task cannot begin on the unmerged work that it depends on. It can after a merge."""
+class UnusableDependencies(RepositoryError):
+    """The unmerged work that a task depends on cannot serve as its base. The task can start after a merge."""
 
 
 class SandboxMode(StrEnum):
-    """What a command in a workspace can reach; docs/reference/sandbox.md has the table."""
+    """How strictly the sandbox confines a command in a workspace. See docs/reference/sandbox.md."""
 
     OFF = "off"
     PROTECT = "protect"
@@ -62,15 +62,15 @@ class SandboxMode(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
-    """An agent.
+class AgentIdentity:
+    """The names and the key of one agent.
 
     Attributes:
         name: its name on this machine, for folders and locks.
         public_name: its name on the board and in commits. It is longer if another machine had ``name`` first.
         key_file: the key with which `swoosh` signs inside its workspaces. Without one, `swoosh` cannot sign there.
-        lock: the open file that reserves ``name``. Its programs inherit it, so that nobody recovers a workspace in
-            which one of them still runs.
+        lock: the open lock file that reserves ``name``. The agent's programs inherit it, so that nobody recovers a
+            workspace in which one of them is still running.
         kind: the name of its program, such as ``claude``, for the record of its attempts.
     """
 
@@ -82,34 +82,34 @@ class Identity:
 
 
 @dataclass(frozen=True, slots=True)
-class Resumed:
-    """The earlier work on a task that a workspace began with. It lies there as uncommitted changes on top of the base.
+class ResumedWork:
+    """The earlier work on a task that a new workspace contains, as uncommitted changes on top of its base commit.
 
     Attributes:
-        commit: the snapshot or submission that it was taken from.
-        conflicts: files in which it conflicts with the base. They have conflict markers; where git cannot write any,
-            the other version lies beside the file as ``FILE.other-version``, which is listed too.
-        others: branches with further work on the task, which the workspace does not contain.
-        pushed: the newest commit of the task's pull request, if people have pushed there. The work includes it.
+        commit: the snapshot or submission that the work was taken from.
+        conflicts: the files in which the work conflicts with the base. They have conflict markers. Where git cannot
+            write markers, the other version is stored as ``FILE.other-version``, which is listed too.
+        other_branches: branches with further work on the task, which the workspace does not contain.
+        pushed: the newest commit of the task's pull request, if people have pushed to it. The work includes it.
         ignored: source files that the work lacks, because git ignored them when it was saved.
     """
 
     commit: str
     conflicts: tuple[str, ...] = ()
-    others: tuple[str, ...] = ()
+    other_branches: tuple[str, ...] = ()
     pushed: str | None = None
     ignored: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class ForgeHistory:
-    """What an attempt must respect if a forge merges the work on its task.
+    """The commits that a new attempt must take into account in a project that uses pull requests.
 
     Attributes:
-        delivered: the commit that was last delivered to the task's pull request, unless that is merged.
-        bases: the commits on which earlier attempts began. What the base branch lacks of them is left out.
-        merges: the commit in which each task was merged that this one comes after.
-        dependencies: the unmerged work on top of which it begins.
+        delivered: the commit that was last pushed to the task's pull request, unless that is merged.
+        bases: the commits on which earlier attempts began. Their changes are left out unless the base branch has them.
+        merges: the merge commit of each task that this task depends on.
+        dependencies: the unmerged work on top of which the attempt begins.
     """
 
     delivered: str | None = None
@@ -119,22 +119,22 @@ class ForgeHistory:
 
 
 @dataclass(frozen=True, slots=True)
-class Saved:
-    """What was in a workspace. All these commits are on refs of the user's repository.
+class SavedWork:
+    """The saved content of a workspace. All of these commits are on refs of the user's repository.
 
     Attributes:
         base: the commit on which the work began.
-        head: the newest commit that the agent made itself and has checked out; ``base`` if it made none.
-        snapshot: a commit with all files as they lay there, ignored ones aside. It contains ``head`` and the resumed
+        head: the newest commit that the agent made itself and has checked out, or ``base`` if it made none.
+        snapshot: a commit with all files of the workspace except ignored ones. It contains ``head`` and the resumed
             work. If nothing has ``changed``, it is the resumed commit, or else ``base``.
-        tree: those files as a tree. It differs from that of ``snapshot`` only if resumed work was left unchanged.
-        changed: the files or commits differ from what the workspace began with.
-        strays: commits of the agent that ``snapshot`` does not contain: on another branch, in its stash, or left by a
-            checkout.
-        problems: why this cannot be submitted as it is, such as an unfinished rebase. Each says how to mend it.
-        rewritten: the agent has written files of the resumed work again, perhaps with the same content. A script that
-            repeats an interrupted attempt does that.
-        ignored: new source files that are not saved, because git ignores them. Generated ones are left out.
+        tree: the git tree of those files. It differs from that of ``snapshot`` only if resumed work was left unchanged.
+        changed: whether the files or commits differ from what the workspace began with.
+        strays: commits of the agent that ``snapshot`` does not contain, because they are on another branch, in the
+            stash, or were left behind by a checkout.
+        problems: why this work cannot be submitted as it is, such as an unfinished rebase. Each says how to fix it.
+        rewritten: whether the agent has written files of the resumed work again, perhaps with the same content. A
+            script that repeats an interrupted attempt does that.
+        ignored: new source files that are not saved, because git ignores them. Generated files are not listed.
     """
 
     base: str
@@ -150,11 +150,17 @@ class Saved:
 
 @dataclass(frozen=True, slots=True)
 class Submission:
-    """A commit that has passed the gate. It is on a ref of the user's repository, and has no snapshot as an ancestor.
+    """A commit that has passed the submission gate.
 
-    ``size`` says in words how much it changes. ``holds`` says why only a person may approve it, and ``remarks`` what
-    its reviewer should look at: at most 16 cleaned sentences each. ``files`` are those that it changes. It gets its
-    ``evidence`` after the gate. ``change`` is the id of its difference to the commit ``base``.
+    It is on a ref of the user's repository, and no snapshot of a workspace is among its ancestors.
+
+    Attributes:
+        size: a description of how much it changes.
+        holds: why only a person may approve it, in at most 16 sentences from which secrets are removed.
+        remarks: what its reviewer should look at, in the same form.
+        files: the files that it changes.
+        change: the id of its diff against the commit ``base``.
+        evidence: the results of the test runs, which are added after the gate.
     """
 
     commit: str
@@ -171,17 +177,21 @@ NO_CHANGE = Submission(commit="", size="no change was needed")
 
 
 @dataclass(frozen=True, slots=True)
-class Refusal:
-    """Why the gate lets nothing through. Each reason names the files, and says how the next attempt can mend it."""
+class GateRefusal:
+    """The reasons why the submission gate has refused some work.
+
+    Each reason names the files, and says how the next attempt can fix the problem.
+    """
 
     reasons: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
-    """A submission as its reviewer sees it, compared with the commit ``since`` at which it left the target.
+class SubmissionDiff:
+    """The changes of a submission, for its reviewer.
 
-    ``diff`` is cut off after a few megabytes. ``authors`` are the public names of the agents that made its commits.
+    ``since`` is the commit at which the submission branched off the target. ``diff`` is cut off after a few megabytes.
+    ``authors`` are the public names of the agents that made its commits.
     """
 
     since: str
@@ -191,10 +201,10 @@ class Change:
 
 
 @dataclass(frozen=True, slots=True)
-class Command:
-    """A command that is ready to start: sandbox included, and with its whole environment."""
+class PreparedCommand:
+    """A command that is ready to start. It includes the sandbox's wrapper and the complete environment."""
 
-    words: tuple[str, ...]
+    arguments: tuple[str, ...]
     folder: Path
     environment: Mapping[str, str]
 
@@ -204,7 +214,7 @@ class Workspace(Protocol):
 
     @property
     def folder(self) -> Path:
-        """Where the files are."""
+        """The path of the workspace's working tree."""
         ...
 
     @property
@@ -213,8 +223,8 @@ class Workspace(Protocol):
         ...
 
     @property
-    def resumed(self) -> Resumed | None:
-        """The earlier work that it began with, if there was any."""
+    def resumed(self) -> ResumedWork | None:
+        """The earlier work on the task that the workspace began with, if there was any."""
         ...
 
     @property
@@ -224,50 +234,62 @@ class Workspace(Protocol):
 
     @property
     def caches(self) -> Sequence[Path]:
-        """The folders outside of it that the project's tools write to."""
+        """The cache folders outside the workspace that the project's tools write to."""
         ...
 
     @property
     def offline_variables(self) -> Mapping[str, str]:
-        """The environment variables with which those tools work without a network."""
+        """The environment variables that make the project's tools work without a network."""
         ...
 
     @property
     def replaced_settings(self) -> Sequence[str]:
-        """The settings of coding agents that are here as the user has them, and not as the work has."""
+        """The settings files of coding agents for which the workspace has the user's version, not the work's."""
         ...
 
-    def command(self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = ()) -> Command:
-        """How to run a program here. Its sandbox also lets it write the paths ``writable``, and hides ``hidden``."""
+    def command(
+        self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = ()
+    ) -> PreparedCommand:
+        """Prepare a command that runs in this workspace's sandbox.
+
+        The sandbox also lets it write to the paths ``writable``, and hides the paths ``hidden``.
+        """
         ...
 
     def read(self, name: str, bytes_max: int) -> bytes | None:
-        """The beginning of a file at its top. None unless that is an ordinary file: a link could lead anywhere."""
+        """Read the start of a file in the workspace's top folder.
+
+        Return None unless it is a regular file, since a symbolic link could lead anywhere.
+        """
         ...
 
     def unlink(self, name: str) -> None:
-        """Delete a file or a link at its top, if there is one."""
+        """Delete a file or a symbolic link in the workspace's top folder, if it exists."""
         ...
 
-    async def save(self) -> Saved:
-        """Put everything on refs of the user's repository. No remote is needed, and the workspace is only read, so a
-        program may still be at work there. The same content gives the same result.
+    async def save(self) -> SavedWork:
+        """Save all files and commits of the workspace on refs of the user's repository.
+
+        This needs no remote. It only reads the workspace, so a program may still be running there. The same content
+        gives the same result.
 
         Raises:
-            RepositoryError: it could not be saved. Do not remove the workspace then.
+            RepositoryError: the work could not be saved. Do not remove the workspace then.
         """
         ...
 
-    def note_submission(self, saved: Saved, commit: str) -> None:
-        """Note that the submission ``commit`` was made of what was saved here, and published.
+    def note_submission(self, saved: SavedWork, commit: str) -> None:
+        """Remember that the submission ``commit`` was made from the saved work, and has been published.
 
-        If the files change after that, their snapshot contains the submission. The next attempt so takes it for the
-        newer work, on whatever branch it is.
+        If the files change afterwards, their next snapshot contains the submission. So the next attempt recognizes that
+        snapshot as the newer work, whichever branch it is on.
         """
         ...
 
-    async def update_dependencies(self, saved: Saved, rules: TaskRules) -> bool:
-        """If the saved work changes dependencies, update its lock files and packages. It must then be saved again.
+    async def update_dependencies(self, saved: SavedWork, rules: TaskRules) -> bool:
+        """Update the lock files and installed packages if the saved work changes the project's dependencies.
+
+        Return whether that was the case. The workspace must then be saved again.
 
         Raises:
             SetupFailed: a lock file cannot be updated.
@@ -284,15 +306,15 @@ class Workspace(Protocol):
 
 
 class Repository(Protocol):
-    """The user's repository, with the remote that machines share if there is one.
+    """The user's repository, together with the remote that machines share, if there is one.
 
-    Every method may raise ``RepositoryError``, and those that read or move branches ``RemoteAway``. A call that fails
-    or is cancelled leaves no half-made workspace.
+    Every method may raise ``RepositoryError``. Those that read or move branches may raise ``RemoteUnavailable``. A call
+    that fails or is cancelled leaves no incomplete workspace behind.
     """
 
     async def open(
         self,
-        agent: Identity,
+        agent: AgentIdentity,
         task: str,
         number: int,
         rules: TaskRules,
@@ -300,14 +322,14 @@ class Repository(Protocol):
         history: ForgeHistory | None = None,
         bases: Sequence[str] = (),
     ) -> Workspace:
-        """A workspace for attempt ``number`` at a task, on the newest commit of the target, after the setup command.
-        If a forge merges, the base branch takes the place of the target.
+        """Create a workspace for attempt ``number`` at a task, and run the setup command in it.
 
-        It resumes the earlier work on the task. That includes what other workspaces of this machine still hold, since
-        their agents may be frozen and not know that they have lost the task.
+        The workspace starts at the newest commit of the target, or of the base branch if the project uses pull
+        requests. It contains the earlier work on the task. That includes unsaved work in other workspaces of this
+        machine, since their agents may be frozen and not know that they have lost the task.
 
-        Nothing comes back that only the target's ``discarded`` tips contain, and nothing that is left over from before
-        a merge of the task. Of work that began on one of the ``bases``, only its own change does.
+        It does not restore changes that only the ``discarded`` former tips of the target contain, or work from before a
+        merge of the task. From work that began on one of the ``bases``, it restores only the work's own changes.
 
         Raises:
             MergeMissing: the base branch lacks one of the merges in ``history``.
@@ -315,90 +337,96 @@ class Repository(Protocol):
         """
         ...
 
-    async def open_review(self, agent: Identity, task: str, commit: str | None, rules: TaskRules) -> Workspace:
-        """A workspace with the files of ``commit``, or else of the target, after the setup command. It is never saved.
+    async def open_review(self, agent: AgentIdentity, task: str, commit: str | None, rules: TaskRules) -> Workspace:
+        """Create a workspace for a review, and run the setup command in it.
+
+        It has the files of ``commit``, or of the target if that is None. It is never saved.
 
         Raises:
             SetupFailed: the setup command failed.
         """
         ...
 
-    async def adopt(self, revision: str, rules: TaskRules) -> Saved:
-        """A commit that an agent made in the user's repository instead of its workspace, as if it had been saved."""
+    async def adopt(self, revision: str, rules: TaskRules) -> SavedWork:
+        """Treat a commit as saved work, although the agent made it in the user's repository and not in a workspace."""
         ...
 
     async def gate(
         self,
-        agent: Identity,
+        agent: AgentIdentity,
         task: str,
-        saved: Saved,
+        saved: SavedWork,
         title: str,
         rules: TaskRules,
         pushed: str | None = None,
         body: str = "",
-    ) -> Submission | Refusal:
-        """Inspect saved work, and make the submission. A commit that this makes has ``title`` and ``body``.
+    ) -> Submission | GateRefusal:
+        """Run the submission gate on saved work, and return the submission or the reasons for refusing it.
 
-        The submission goes on top of the commit that people have ``pushed``, if the workspace began with one.
+        If this makes a commit, its message consists of ``title`` and ``body``. If the workspace began with a commit
+        that people have ``pushed`` to the pull request, the submission goes on top of that commit.
         """
         ...
 
     async def publish(
         self,
         task: str,
-        saved: Saved,
+        saved: SavedWork,
         submission: Submission | None,
         *,
         owner: bool,
         rework: bool = False,
         protected: Sequence[str] = ALL_PATHS,
     ) -> str | None:
-        """Put the submission, or else the snapshot, on a branch, and the strays on branches of their own.
+        """Put the submission, or else the snapshot, on a branch. Put each stray commit on a branch of its own.
 
-        The ``owner`` of the task gets ``swoosh/tasks/ID``; anybody else gets ``swoosh/kept/ID/COMMIT``. Work that was
-        on the task's branch and that ``saved`` does not contain is first moved to such a branch, too. Kept branches
-        that a submission has superseded are deleted; their commits stay on refs. Returns the branch, or None if there
-        was nothing new to publish. Calling it twice does no harm.
+        If the caller is the ``owner`` of the task, the branch is ``swoosh/tasks/ID``, and otherwise
+        ``swoosh/kept/ID/COMMIT``. Work that was on the task's branch and that ``saved`` does not contain is first moved
+        to such a kept branch too. Kept branches that a submission has superseded are deleted, but their commits stay on
+        refs. With ``rework``, the task's branch belongs to a pull request, so the owner gets ``swoosh/kept/ID/rework``.
 
-        With ``rework``, the task's branch is that of a pull request, and the owner gets ``swoosh/kept/ID/rework``.
+        Return the branch, or None if there was nothing new to publish. Calling this twice does no harm.
 
         Raises:
-            NotPushed: the work has a likely secret or changes a ``protected`` CI file, or the remote refuses it. It is
-                kept on this machine for ``open`` and ``push``, unless it is a submission whose content is refused.
+            NotPushed: the work has a likely secret or changes a ``protected`` CI file, or the remote refuses it. The
+                work stays on this machine for ``open`` and ``push``, unless it is a submission whose content is
+                refused.
         """
         ...
 
     async def push(self, task: str, commit: str, scan: Scan, *, rework: bool) -> str | None:
-        """Publish a submission that has waited for its push. Returns its branch, or None if another machine has it.
+        """Push a submission that could not be pushed earlier.
+
+        Return its branch, or None if the commit is on another machine.
 
         Raises:
-            NotPushed: as for ``publish``.
+            NotPushed: for the same reasons as in ``publish``.
         """
         ...
 
     @property
     def machine(self) -> str:
-        """Tells a person where this repository is."""
+        """A description of where this repository is, for messages to people."""
         ...
 
-    async def change(self, commit: str, branch: str, rules: TaskRules) -> Change:
-        """What a submission changes. If it was made on another machine, it is fetched from its ``branch``."""
+    async def change(self, commit: str, branch: str, rules: TaskRules) -> SubmissionDiff:
+        """Return the changes of a submission. If it was made on another machine, fetch it from ``branch`` first."""
         ...
 
-    async def recover(self, agents: Sequence[Identity]) -> list[str]:
-        """Save, publish and delete the workspaces that these agents, and any that no longer run, have left behind.
+    async def recover(self, agents: Sequence[AgentIdentity]) -> list[str]:
+        """Save, publish and delete the workspaces left behind by these agents, and by agents that no longer run.
 
-        Returns a sentence for each workspace that has to stay.
+        Return a message for each workspace that could not be deleted.
         """
         ...
 
     def shortage(self) -> str | None:
-        """Why no attempt should start now, if disk space is low, and what to do about it."""
+        """If disk space is too low to start an attempt, return a message that says so and what to do."""
         ...
 
 
-class Shell(Enum):
-    """Which programs an agent can run. Its prompt promises no more than that."""
+class ShellAccess(Enum):
+    """The programs that an agent is allowed to run. Its prompt offers no others."""
 
     ANY = auto()
     TOOLS = auto()
@@ -407,21 +435,25 @@ class Shell(Enum):
     """Only the project's check."""
     NONE = auto()
     UNKNOWN = auto()
-    """A plain command: SWOOSH cannot tell."""
+    """The agent is a plain command, so SWOOSH does not know what it can run."""
 
 
 @dataclass(frozen=True, slots=True)
-class Job:
-    """What an agent's program is started for.
+class AgentJob:
+    """The input for one run of an agent's program.
 
-    ``log_name`` names its transcript. ``attachments`` are files that the prompt refers to, by name and content. They
-    are put into the workspace's folder first. A follow-up in the same workspace has the same ``log_name``, and
-    continues the transcript. For a goal, the agent writes its proposal into ``plan_file``. A stranger's task, or a
-    follow-up of one, ``is_untrusted``. ``acceptance`` is the task's acceptance command.
+    Attributes:
+        log_name: the name of the transcript. A follow-up run in the same workspace has the same name, and continues the
+            transcript.
+        attachments: the content of each file that the prompt refers to, by name. The files are put into the workspace's
+            folder before the run.
+        plan_file: the file into which the agent writes the tasks that it proposes for a goal.
+        is_untrusted: whether the task, or the task that it follows up, comes from an untrusted author.
+        acceptance: the task's acceptance command.
     """
 
     role: AttemptRole
-    agent: Identity
+    agent: AgentIdentity
     task: str
     title: str
     prompt: str
@@ -447,35 +479,41 @@ class Execution(Protocol):
 
     @property
     def activity(self) -> str:
-        """What the agent is doing now, in one cleaned line of at most 200 characters."""
+        """What the agent is doing now, as one line of at most 200 characters from which secrets are removed."""
         ...
 
     @property
     def usage(self) -> Usage:
-        """What it has used so far."""
+        """The tokens and money that the run has used so far."""
         ...
 
     @property
     def transcript(self) -> Path:
-        """The file with its output."""
+        """The file with the program's output."""
         ...
 
     @property
     def transcript_hash(self) -> str:
-        """The hash of that file, ``sha256-…``, once the run is over."""
+        """The hash of the transcript, ``sha256-…``, once the run is over."""
         ...
 
     def tell(self, text: str) -> bool:
-        """Pass a person's message to the running program. False if it takes none, or none any more."""
+        """Send a person's message to the running program. Return False if the program cannot receive it."""
         ...
 
     @property
     def request(self) -> AgentRequest | None:
-        """What the program waits for a person to answer, if anything. Each request of a run has a higher number."""
+        """The request that the program is waiting for a person to answer, if any.
+
+        The requests of a run have increasing numbers.
+        """
         ...
 
     def answer(self, number: int, answer: str) -> None:
-        """Pass on the answer to a request: the id of a choice, or text. One that comes too late is ignored."""
+        """Send the program a person's answer to its request ``number``: the id of a choice, or text.
+
+        An answer that comes too late is ignored.
+        """
         ...
 
 
@@ -484,13 +522,13 @@ class Launcher(Protocol):
 
     @property
     def name(self) -> str:
-        """What its agents are called, such as ``claude``."""
+        """The name of this kind of agent, such as ``claude``."""
         ...
 
-    def shell(self, check: str, *, is_untrusted: bool) -> Shell:
-        """Which programs the agent can run for a task."""
+    def shell(self, check: str, *, is_untrusted: bool) -> ShellAccess:
+        """Return which programs the agent is allowed to run for a task."""
         ...
 
-    def prepare(self, job: Job, workspace: Workspace) -> Execution:
-        """A run that has not started yet."""
+    def prepare(self, job: AgentJob, workspace: Workspace) -> Execution:
+        """Prepare a run of the agent's program, without starting it."""
         ...

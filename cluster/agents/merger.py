@@ -1,14 +1,15 @@
 """Runs the drivers that deal with accepted work: the merge queue and following, or else pull requests.
 
-Each pass reads the board, lets a driver do the first thing that is due, and starts over. Where SWOOSH merges, the order
-is this:
+Each pass reads the board, lets a driver do the first thing that is due, and starts over. If SWOOSH merges the work
+itself, the order is this:
 
-1. bring the target branch and its recorded commit together (``TargetKeeper``);
+1. make the target branch and its recorded commit agree (``TargetKeeper``);
 2. record the tasks whose merges are on the target (``MergeQueueDriver``);
 3. follow the user's branch (``FollowingDriver``);
 4. run one check, send a task back, or merge a batch (``MergeQueueDriver``).
 
-Where a forge merges, a merger with access to it runs the ``PullRequestDriver`` instead, and any other one stands by.
+If the project uses pull requests, a merger with access to the forge runs the ``PullRequestDriver`` instead, and every
+other merger stands by.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from cluster.agents.forges.interface import Forge
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merge_queue.batches import Batches
 from cluster.agents.merge_queue.driver import MergeQueueDriver
-from cluster.agents.merging.interfaces import REMOTE_LOOK_SECONDS, MergeRepository
+from cluster.agents.merging.interfaces import REMOTE_POLL_SECONDS, MergeRepository
 from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
 from cluster.agents.merging.messages import Messages
 from cluster.agents.merging.notes import BLOCKING, Notes
@@ -45,9 +46,9 @@ from swoosh.client import Unavailable
 from swoosh.client.tasks import QUIET
 from swoosh.state import Delivery, MergeWarning, TaskRules
 
-LOOK_SECONDS = 5.0
-"""How often the branches of a local repository are polled. The board sends its changes by itself."""
-_NO_WORK = (
+POLL_SECONDS = 5.0
+"""How often the branches of a local repository are polled. The board is watched, and needs no polling."""
+_IGNORED_TRANSITIONS = (
     *QUIET,
     *("TASK_RETURNED", "TASK_ATTEMPT_RECORDED", "TASK_ANSWERED", "TASK_EDITED"),
     *("TASK_STOPPED", "TASK_MESSAGED", "TASK_REQUEST_MADE", "TASK_REQUEST_ANSWERED"),
@@ -55,32 +56,33 @@ _NO_WORK = (
     *("TASK_DELAYED", "TASK_MERGED", "TARGET_MOVED", "MERGE_WARNING_RAISED", "MERGE_WARNING_CLEARED"),
     *("BASE_FOLLOWED", "WORK_LOCATED"),
 )
-"""Steps that give a merger nothing to do."""
+"""The transitions that give a merger no new work, and so do not wake it."""
 
 
-class _Role(Enum):
-    """What a merger does under the project's present rules."""
+class _MergerRole(Enum):
+    """What a merger does under the project's current rules: merge, open pull requests, or stand by."""
 
     MERGES = auto()
     DELIVERS = auto()
     STANDS_BY = auto()
 
 
-_KEEP_COMMITS_OUT = (*FOLLOWING_WARNINGS, Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, *BLOCKING)
-_OF_OTHER_ROLE = {_Role.MERGES: PULL_REQUEST_WARNINGS, _Role.DELIVERS: FOLLOWING_WARNINGS}
+_BLOCKS_FOLLOWING = (*FOLLOWING_WARNINGS, Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, *BLOCKING)
+_OBSOLETE_WARNINGS = {_MergerRole.MERGES: PULL_REQUEST_WARNINGS, _MergerRole.DELIVERS: FOLLOWING_WARNINGS}
 """The warnings that no longer apply once the project's rules give mergers this role."""
 
 
 class Merger:
-    """Merges, or delivers pull requests, for one project and one repository.
+    """Merges accepted work, or opens pull requests for it, for one project and one repository.
 
     Args:
-        say: receives each new reason why something has to wait, and what has happened to the target.
+        notify: receives a message for each new reason why work has to wait, and for each event at the target.
         check_seconds: how long a check may take.
-        forge: where it opens pull requests, if the project's rules ask for them.
-        delivery: the rule that it records at its start, unless the project has one. It needs a ``forge``.
-        tells_news: whether ``say`` also receives the steps at pull requests, and why this merger stands by.
-            `swoosh up` shows both by itself.
+        forge: the forge at which it opens pull requests, if the project's rules ask for them.
+        delivery: the rule for pull requests that it records at its start, unless the project has one. It needs a
+            ``forge``.
+        reports_events: whether ``notify`` also receives the events at pull requests, and the reason why this merger
+            stands by. `swoosh up` shows both by itself.
     """
 
     def __init__(
@@ -88,15 +90,15 @@ class Merger:
         board: MergerBoard,
         repository: MergeRepository,
         clock: Clock,
-        say: Callable[[str], None],
+        notify: Callable[[str], None],
         *,
         check_seconds: float = CHECK_SECONDS,
         forge: Forge | None = None,
         delivery: Delivery | None = None,
-        tells_news: bool = True,
+        reports_events: bool = True,
     ) -> None:
-        self._board, self._repository, self._clock, self._warnings = board, repository, clock, Warnings(board, say)
-        notes = self._notes = Notes(self._warnings, say, tells_news=tells_news)
+        self._board, self._repository, self._clock, self._warnings = board, repository, clock, Warnings(board, notify)
+        notes = self._notes = Notes(self._warnings, notify, tells_news=reports_events)
         log = self._log = QueueLog(board, notes, repository.machine)
         messages, checks = Messages(board, self._warnings), RecordedChecks(repository, log, notes, clock, check_seconds)
         self._batches = Batches(repository, log, checks, notes, clock)
@@ -111,81 +113,86 @@ class Merger:
             self._pull_requests = PullRequestDriver(
                 board, forge, repository, self.base_branch, log, self._batches, checks, messages, notes, clock
             )
-        self._role = _Role.STANDS_BY
+        self._role = _MergerRole.STANDS_BY
         self._bell = Bell()
         self._idle_at: Target | None = None
-        """The target when nothing was left to do; None while something waits."""
+        """The state of the target when the merger last ran out of work, or None while some work is waiting."""
 
     @property
-    def is_held_up(self) -> bool:
-        """Whether something keeps the user's newest commits from the target, so that waiting for them is of no use."""
-        warned = (self._warnings.has(code) for code in _KEEP_COMMITS_OUT)
+    def is_following_blocked(self) -> bool:
+        """Whether the user's newest commits are blocked from reaching the target, so that waiting is pointless."""
+        warned = (self._warnings.has(code) for code in _BLOCKS_FOLLOWING)
         return self._notes.delay_of_all is not None or self._standby.reason is not None or any(warned)
 
     def unrecorded_warnings(self) -> list[MergeWarning]:
-        """The warnings that hold now, and that the cluster cannot record. All others are on the board."""
+        """Return the current warnings that the cluster cannot record. All other warnings are on the board."""
         return self._board.unrecorded_warnings
 
     async def run(self) -> None:
-        """Merge or deliver what is accepted, for ever. On one machine, only one merger does so in a repository.
+        """Merge accepted work or open pull requests for it, until cancelled.
+
+        On each machine, only one merger at a time works in a repository.
 
         Raises:
             Rejected: the cluster does not let this caller watch the project.
         """
         while True:
-            if await self._find_role() is _Role.STANDS_BY:  # without the reservation, which another one may need
+            # A merger that stands by does not reserve the repository, because another merger may need it.
+            if await self._update_role() is _MergerRole.STANDS_BY:
                 await self._work_on_changes()
                 continue
-            async with self._repository.reserved() as is_alone:
+            async with self._repository.reserve() as is_alone:
                 if is_alone:
                     await self._work_on_changes()
                     continue
-            why = f"another helper merges in {self._repository.place}; this one goes on when it ends"
+            why = f"another helper merges in {self._repository.location}; this one goes on when it ends"
             self._notes.delay(MergeWarning(Problem.OTHER_MERGER, why))
-            await self._clock.sleep(LOOK_SECONDS)
+            await self._clock.sleep(POLL_SECONDS)
 
     async def catch_up(self) -> None:
-        """Do all that can be done now."""
-        await self._find_role()
-        if self._delivering:
-            await self._delivering.watcher.catch_up()
+        """Do all work that is possible now, and then return."""
+        await self._update_role()
+        if self._active_pull_requests:
+            await self._active_pull_requests.watcher.catch_up()
         if self._pull_requests:
             self._pull_requests.forget_base_branch()
-        await self._work()
-        if self._delivering:  # a delivery may have found a request that has ended
-            await self._delivering.watcher.catch_up()
+        await self._run_passes()
+        if self._active_pull_requests:  # Updating a pull request may have shown that it is merged or closed.
+            await self._active_pull_requests.watcher.catch_up()
 
     async def _work_on_changes(self) -> None:
-        """Work whenever something has changed, until the rules give this merger another role."""
+        """Run passes whenever the board or a branch changes, until the rules give this merger another role."""
         role, changed = self._role, asyncio.Event()
-        seconds = REMOTE_LOOK_SECONDS if self._repository.is_remote else LOOK_SECONDS
-        beside = [asyncio.ensure_future(self._listen(changed))]
-        if self._delivering:
-            beside.append(asyncio.ensure_future(self._delivering.watcher.run(on_recovery=self._bell.ring)))
+        seconds = REMOTE_POLL_SECONDS if self._repository.is_remote else POLL_SECONDS
+        background = [asyncio.ensure_future(self._watch_board(changed))]
+        if self._active_pull_requests:
+            background.append(
+                asyncio.ensure_future(self._active_pull_requests.watcher.run(on_recovery=self._bell.ring))
+            )
         try:
             while True:
                 if changed.is_set() or not await self._is_idle():
                     changed.clear()
-                    await self._work()
+                    await self._run_passes()
                 if self._role is not role:
                     return
                 if not changed.is_set():
                     await self._bell.rest(self._clock, seconds)
-                for each in beside:
+                for each in background:
                     if each.done():
                         each.result()
         finally:
-            await end_all(beside)
+            await end_all(background)
 
-    async def _listen(self, changed: asyncio.Event) -> None:
-        """Note the board's changes. However many come during a check, one more pass follows."""
-        delivering = self._delivering
+    async def _watch_board(self, changed: asyncio.Event) -> None:
+        """Set ``changed`` whenever the board changes. Any number of changes during a check cause one more pass."""
+        pull_requests = self._active_pull_requests
         try:
-            async for _ in self._board.changes(*(QUIET if delivering else _NO_WORK)):
+            async for _ in self._board.changes(*(QUIET if pull_requests else _IGNORED_TRANSITIONS)):
                 changed.set()
                 self._bell.ring()
-                if delivering:
-                    delivering.watcher.wake()
+                if pull_requests:
+                    pull_requests.watcher.wake()
         finally:
             changed.set()
             self._bell.ring()
@@ -195,25 +202,25 @@ class Merger:
             return self._idle_at is not None and await self._target.read(self._idle_at.rules) == self._idle_at
         return False
 
-    async def _work(self) -> None:
-        """Make passes until nothing is due, and put on the board why tasks wait."""
+    async def _run_passes(self) -> None:
+        """Run passes until nothing is due, and then record on the board why tasks are waiting."""
         self._idle_at, role = None, self._role
         self._batches.start_over()
         try:
-            while await self._pass() is Progress.CHANGED:
+            while await self._run_pass() is Progress.CHANGED:
                 pass
         except (NotRecorded, Unavailable) as error:
             self._notes.delay(MergeWarning(Problem.CLUSTER_ERROR, str(error)))
         except (RepositoryError, OSError) as error:
             self._notes.delay(MergeWarning(Problem.REPOSITORY_ERROR, str(error)))
-        if self._role is role and role is not _Role.STANDS_BY:
+        if self._role is role and role is not _MergerRole.STANDS_BY:
             with suppress(NotRecorded, Unavailable):
                 await self._log.explain()
             if not self._warnings.are_recorded:
                 self._idle_at = None
 
-    async def _pass(self) -> Progress:
-        """Do the next thing that is due."""
+    async def _run_pass(self) -> Progress:
+        """Read the board, and do the next piece of work that is due."""
         self._notes.begin_pass()
         if hold := await self._board.hold():
             self._notes.delay(MergeWarning(Problem.PROJECT_HELD, f"nothing is merged now, because {hold}"))
@@ -221,19 +228,23 @@ class Merger:
         snapshot = await self._log.read()
         if await self._rule.record(snapshot.rules):
             return Progress.CHANGED
-        if (role := self._role_under(snapshot.rules)) is not self._role:
+        if (role := self._choose_role(snapshot.rules)) is not self._role:
             self._role = role
             self._standby.reset()
             return Progress.BLOCKED
-        if role is _Role.STANDS_BY:
+        if role is _MergerRole.STANDS_BY:
             return await self._standby.explain(snapshot)
         for each in snapshot.queue.warnings or ():
-            if each.code in _OF_OTHER_ROLE[role]:
+            if each.code in _OBSOLETE_WARNINGS[role]:
                 self._warnings.clear(Problem(each.code), each.task)
-        return await (self._delivering.advance(snapshot) if self._delivering else self._merge(snapshot))
+        return await (
+            self._active_pull_requests.advance(snapshot)
+            if self._active_pull_requests
+            else self._run_merge_pass(snapshot)
+        )
 
-    async def _merge(self, snapshot: Snapshot) -> Progress:
-        """Do the next thing that is due in a project where SWOOSH merges."""
+    async def _run_merge_pass(self, snapshot: Snapshot) -> Progress:
+        """Do the next piece of work that is due in a project without pull requests."""
         target = await self._target.read(snapshot.rules)
         reconcile = partial(self._target.reconcile, rebuild=self._following.follow_rewrite)
         for part in (reconcile, self._queue.record_merges, self._following.follow, self._queue.advance):
@@ -247,20 +258,23 @@ class Merger:
     # --- the role -----------------------------------------------------------------------------------------------------
 
     @property
-    def _delivering(self) -> PullRequestDriver | None:
-        """Return the driver of pull requests, if this merger delivers them now."""
-        return self._pull_requests if self._role is _Role.DELIVERS else None
+    def _active_pull_requests(self) -> PullRequestDriver | None:
+        """The driver of pull requests, if this merger currently has that role."""
+        return self._pull_requests if self._role is _MergerRole.DELIVERS else None
 
-    async def _find_role(self) -> _Role:
-        """Read the role from the rules. If the board cannot be read, keep the role; the next pass says why."""
+    async def _update_role(self) -> _MergerRole:
+        """Update this merger's role from the project's rules, and return it.
+
+        If the board cannot be read, the role stays as it is, and the next pass reports the error.
+        """
         with suppress(NotRecorded, Unavailable):
             rules = (await self._board.read()).rules
             if not await self._board.hold() and await self._rule.record(rules):
                 rules = (await self._board.read()).rules
-            self._role = self._role_under(rules)
+            self._role = self._choose_role(rules)
         return self._role
 
-    def _role_under(self, rules: TaskRules) -> _Role:
+    def _choose_role(self, rules: TaskRules) -> _MergerRole:
         if (rule := self._rule.in_force(rules)) is None:
-            return _Role.MERGES
-        return _Role.STANDS_BY if self._rule.find_obstacle(rule) else _Role.DELIVERS
+            return _MergerRole.MERGES
+        return _MergerRole.STANDS_BY if self._rule.find_obstacle(rule) else _MergerRole.DELIVERS

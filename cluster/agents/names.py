@@ -1,4 +1,7 @@
-"""The names of agents. On one machine only one process at a time has a name, by a lock that ends with it."""
+"""Reserves the names of agents with file locks.
+
+On each machine, only one process at a time has a name. The lock is released when the process ends.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +13,10 @@ from itertools import count
 from pathlib import Path
 from typing import NamedTuple
 
-_OTHER = re.compile(r"[^a-z0-9]+")
+_NOT_ALPHANUMERIC = re.compile(r"[^a-z0-9]+")
 
 
-class Name(NamedTuple):
+class ReservedName(NamedTuple):
     """A name that is reserved for an agent.
 
     Attributes:
@@ -25,8 +28,11 @@ class Name(NamedTuple):
     lock: int
 
 
-def hold(path: Path) -> int | None:
-    """Lock a file, and return its descriptor; None if somebody else has it. Closing it frees the lock."""
+def try_lock(path: Path) -> int | None:
+    """Lock a file exclusively, and return its descriptor. Return None if the file is already locked.
+
+    Closing the descriptor releases the lock.
+    """
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
     try:
@@ -38,20 +44,23 @@ def hold(path: Path) -> int | None:
 
 
 def wait_for_lock(path: Path, *, shared: bool = False) -> int:
-    """As ``hold``, but this waits until the lock is free. Several processes can have a ``shared`` one."""
+    """Wait until a file can be locked, and return its descriptor. Several processes can hold a ``shared`` lock."""
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
     fcntl.flock(descriptor, fcntl.LOCK_SH if shared else fcntl.LOCK_EX)
     return descriptor
 
 
-def is_held(path: Path) -> bool:
-    """Whether somebody has locked a file with ``hold``. Two who ask at once do not take each other for that."""
+def is_locked(path: Path) -> bool:
+    """Return whether a file is locked exclusively. Two callers that test it at once do not disturb each other."""
     return _would_block(path, fcntl.LOCK_SH)
 
 
-def is_shared(path: Path) -> bool:
-    """Whether somebody has a shared lock on a file. It looks twice, since asking also locks the file for a moment."""
-    return _would_block(path, fcntl.LOCK_EX) and not is_held(path) and _would_block(path, fcntl.LOCK_EX)
+def has_shared_lock(path: Path) -> bool:
+    """Return whether somebody holds a shared lock on a file.
+
+    The lock is tested twice, because another caller's test also locks the file for a moment.
+    """
+    return _would_block(path, fcntl.LOCK_EX) and not is_locked(path) and _would_block(path, fcntl.LOCK_EX)
 
 
 def _would_block(path: Path, kind: int) -> bool:
@@ -63,40 +72,40 @@ def _would_block(path: Path, kind: int) -> bool:
     return False
 
 
-def hold_name(folder: Path, name: str) -> int | None:
-    """Lock the name of an agent."""
-    return hold(folder / f"{name}.lock")
+def try_lock_name(folder: Path, name: str) -> int | None:
+    """Lock the name of an agent, and return the lock's descriptor. Return None if the name is in use."""
+    return try_lock(folder / f"{name}.lock")
 
 
 def names_in_use(folder: Path) -> list[str]:
-    """The names of the agents that are running."""
-    return sorted(path.stem for path in folder.glob("*.lock") if is_held(path))
+    """Return the names of the agents that are running on this machine."""
+    return sorted(path.stem for path in folder.glob("*.lock") if is_locked(path))
 
 
-def word_of(program: str) -> str:
-    """A program's name as that of an agent: ``claude`` for ``/usr/bin/claude``."""
-    return _OTHER.sub("-", Path(program).stem.lower()).strip("-") or "agent"
+def to_agent_name(program: str) -> str:
+    """Derive an agent's name from the path of its program: ``claude`` from ``/usr/bin/claude``."""
+    return _NOT_ALPHANUMERIC.sub("-", Path(program).stem.lower()).strip("-") or "agent"
 
 
-def numbered(folder: Path, word: str, size: int) -> list[Name]:
-    """Reserve the first ``size`` free names among ``word-1``, ``word-2`` and so on."""
-    found: list[Name] = []
+def reserve_numbered_names(folder: Path, prefix: str, size: int) -> list[ReservedName]:
+    """Reserve the first ``size`` free names among ``prefix-1``, ``prefix-2`` and so on."""
+    reserved: list[ReservedName] = []
     for number in count(1):
-        lock = hold_name(folder, f"{word}-{number}")
+        lock = try_lock_name(folder, f"{prefix}-{number}")
         if lock is not None:
-            found.append(Name(f"{word}-{number}", lock))
-        if len(found) == size:
+            reserved.append(ReservedName(f"{prefix}-{number}", lock))
+        if len(reserved) == size:
             break
-    return found
+    return reserved
 
 
-def exactly(folder: Path, word: str) -> Name:
-    """Reserve exactly this name.
+def reserve_name(folder: Path, name: str) -> ReservedName:
+    """Reserve exactly this name for an agent.
 
     Raises:
-        OSError: somebody else has it.
+        OSError: the name is in use.
     """
-    lock = hold_name(folder, word)
+    lock = try_lock_name(folder, name)
     if lock is None:
-        raise OSError(f"an agent named {word} is at work already; choose another --name")
-    return Name(word, lock)
+        raise OSError(f"an agent named {name} is at work already; choose another --name")
+    return ReservedName(name, lock)

@@ -1,9 +1,9 @@
-"""Runs a command (an agent, a setup command, a check) and keeps what it prints.
+"""Runs a command, such as an agent, a setup command or a check, and stores its output.
 
-The output goes straight to a file, so it is complete whatever happens to this process, and a command never waits for a
-reader. The command has a session of its own: Ctrl-C in a terminal does not reach it, and it cannot ask questions there.
-It ends together with everything that it has started in its folder, also servers in sessions of their own. If this
-process is killed, a watchdog ends them. A command that takes input while it runs gets ``Pipes``.
+The output goes straight to a file. So it is complete whatever happens to this process, and a command never waits for a
+reader. The command runs in its own session: Ctrl-C in a terminal does not reach it, and it cannot ask questions there.
+When it ends, so do all processes that it has started in its folder, even servers in other sessions. If this process is
+killed, a watchdog ends them. A command that reads input while it runs gets ``Pipes``.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from pathlib import Path
 
-from cluster.agents.interfaces import Command
+from cluster.agents.interfaces import PreparedCommand
 from cluster.agents.policy.runs import Exit, Stop
 from cluster.agents.policy.text import CHARS, LINES, tail
 from cluster.runtime import system
@@ -26,24 +26,27 @@ from cluster.runtime.children import ChildProcess
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.watchdog import GRACE_SECONDS, MARK, ProcessTree, stopping
 
-LOOK_SECONDS, BUSY_LOOK_SECONDS = 0.2, 0.005
-"""How often the output is read: usually, and while more arrives than one read takes."""
+POLL_SECONDS, BUSY_POLL_SECONDS = 0.2, 0.005
+"""How often the output is read: normally, and while the reader is behind."""
 FROZEN_SECONDS = 2.0
-"""A longer gap between two looks means that the machine slept or this process was frozen. It is not counted."""
+"""A longer gap between two polls means that the machine slept or this process was frozen. The gap is not counted."""
 LOG_BYTES_MAX = 32 << 20
-"""Of a longer output, the file keeps the first ``HEAD_BYTES`` and the last ``END_BYTES``."""
+"""If the output is longer, the file keeps only the first ``HEAD_BYTES`` and the last ``END_BYTES``."""
 HEAD_BYTES, END_BYTES = 1 << 20, 4 << 20
 LINE_BYTES_MAX, PIPED_LINE_BYTES_MAX = 1 << 20, 64 << 20
 GAP = b"\n[SWOOSH has left out the middle of this output, because it was too long]\n"
 _READ_BYTES, _PIPE_BYTES, _TAIL_BYTES, _FREE_BYTES_MIN = 16 << 10, 64 << 10, 16 << 10, 64 << 10
-_FOLDER = "SWOOSH_FOLDER"
-"""The variable that tells a command its workspace."""
+_FOLDER_VARIABLE = "SWOOSH_FOLDER"
+"""The environment variable that contains the path of a command's workspace."""
 _TRACKED: ContextVar[set[int]] = ContextVar("tracked")
 
 
 @contextmanager
-def tracking() -> Iterator[set[int]]:
-    """Yields a set that always has the process ids of the commands which the block, or a task that it began, runs."""
+def track_commands() -> Iterator[set[int]]:
+    """Yield a set that always contains the process ids of the commands that are running for this block.
+
+    That includes the commands of asyncio tasks that the block has started.
+    """
     token = _TRACKED.set(commands := set[int]())
     try:
         yield commands
@@ -51,14 +54,15 @@ def tracking() -> Iterator[set[int]]:
         _TRACKED.reset(token)
 
 
-class Output:
-    """The file with all that a command prints. It is emptied here unless ``append`` is set; commands then add to it.
+class OutputFile:
+    """The file that receives everything that a command prints.
 
-    ``on_line`` receives each line while the command runs, cut off after ``LINE_BYTES_MAX``. If lines come faster than
-    it takes them, it misses some, but never those in the last ``END_BYTES``.
+    The constructor empties the file unless ``append`` is set. ``on_line`` receives each line while the command runs,
+    cut off after ``LINE_BYTES_MAX``. If lines come faster than it handles them, it misses some, but never those in the
+    last ``END_BYTES``.
 
     Raises:
-        OSError: the file cannot be made.
+        OSError: the file cannot be created.
     """
 
     def __init__(self, path: Path, on_line: Callable[[str], None] | None = None, *, append: bool = False) -> None:
@@ -70,11 +74,11 @@ class Output:
             self._start = file.tell()
 
     def tail(self, lines: int = LINES, chars: int = CHARS) -> str:
-        """The last lines so far, cleaned."""
+        """Return the last lines of the output so far, with secrets and control characters removed."""
         return tail(self.raw_tail(max(chars, _TAIL_BYTES)), lines, chars)
 
     def raw_tail(self, size: int = _TAIL_BYTES) -> str:
-        """The last ``size`` bytes, without those of earlier runs. They begin with a whole line, if they have one."""
+        """Return the last ``size`` bytes of this run's output as text. Start at the beginning of a line if possible."""
         with suppress(FileNotFoundError), self.path.open("rb") as file:
             end = file.seek(0, os.SEEK_END)
             first = self._start if self._start <= end else 0  # the file may have been shortened
@@ -86,15 +90,15 @@ class Output:
 
 
 class Pipes:
-    """The standard input of one command, to which lines can be sent before and while it runs. Sending never blocks.
+    """A pipe to one command's standard input. Lines can be sent before and while it runs, without blocking.
 
-    With ``on_line``, its standard output is a pipe too. Each line then arrives whole, at once, and apart from the
-    standard error, as a protocol needs it. It is also copied to the command's ``Output``.
+    With ``on_line``, the command's standard output is a pipe too. Each line then arrives complete, immediately, and
+    separate from the standard error, as a protocol requires. It is also copied to the command's ``OutputFile``.
     """
 
     def __init__(self, on_line: Callable[[bytes], None] | None = None) -> None:
         self.is_open = True
-        """Whether more can be sent."""
+        """Whether more lines can be sent."""
         self._on_line, self._unsent, self._line = on_line, bytearray(), bytearray()
         self._input: int | None = None
 
@@ -105,13 +109,16 @@ class Pipes:
             self._write()
 
     def close(self) -> None:
-        """End the command's input after what has been sent."""
+        """Close the command's input once all queued lines have been written."""
         self.is_open = False
         self._write()
 
     @contextmanager
-    def connected(self, log: int) -> Iterator[tuple[int, int]]:
-        """Yields the file descriptors of the command's standard input and output. ``log`` is that of its ``Output``."""
+    def connect(self, log: int) -> Iterator[tuple[int, int]]:
+        """Open the pipes, and yield the file descriptors for the command's standard input and output.
+
+        ``log`` is the descriptor of the command's ``OutputFile``.
+        """
         loop = asyncio.get_running_loop()
         with ExitStack() as stack:
             stdin, self._input = os.pipe()
@@ -154,42 +161,42 @@ class Pipes:
             *ends, rest = os.read(source, size).split(b"\n")
             for end in ends:
                 self._line += end
-                self._pass_line(log)
+                self._emit_line(log)
             self._line += rest
             if len(self._line) > PIPED_LINE_BYTES_MAX:
-                self._pass_line(log)
+                self._emit_line(log)
 
     def _read_rest(self, source: int, log: int) -> None:
         self._read(source, log, LINE_BYTES_MAX)  # no pipe holds more
         if self._line:
-            self._pass_line(log)
+            self._emit_line(log)
 
-    def _pass_line(self, log: int) -> None:
+    def _emit_line(self, log: int) -> None:
         line, self._line = bytes(self._line), bytearray()
-        with suppress(OSError):  # ``run`` notices a full disk
+        with suppress(OSError):  # ``run_command`` notices a full disk
             os.write(log, line + b"\n")
         if self._on_line:
             self._on_line(line)
 
 
-class _Follower:
-    """Reads the file of an ``Output`` while one command appends to it, and keeps the file from filling the disk."""
+class _OutputReader:
+    """Reads an ``OutputFile`` while one command appends to it, and keeps the file from filling the disk."""
 
-    def __init__(self, output: Output, descriptor: int) -> None:
+    def __init__(self, output: OutputFile, descriptor: int) -> None:
         self._output, self._file = output, descriptor
         self._size = self._position = os.fstat(descriptor).st_size
         self._line: bytes | None = b""
-        """The beginning of an unfinished line; None if that was skipped."""
+        """The start of an unfinished line, or None if that start was skipped."""
         self._freed = HEAD_BYTES
-        """The disk space between ``HEAD_BYTES`` and this offset has been given back."""
+        """The disk space between ``HEAD_BYTES`` and this offset has been freed."""
 
     @property
     def is_behind(self) -> bool:
-        """Whether there is more to read."""
+        """Whether the file has output that has not been read yet."""
         return self._position < self._size
 
-    def look(self) -> bool:
-        """Read some of what is new. Returns whether the command has printed anything since the last look."""
+    def poll(self) -> bool:
+        """Read some of the new output. Return whether the command has printed anything since the last poll."""
         before, self._size = self._size, os.fstat(self._file).st_size
         if self._size < before:  # `echo > /dev/stdout` empties the file
             self._position, self._line, self._freed = 0, b"", HEAD_BYTES
@@ -200,7 +207,7 @@ class _Follower:
         return is_new
 
     def read(self) -> None:
-        """Pass on the next lines, few enough not to hold up the event loop."""
+        """Read the next lines and pass them to ``on_line``. Read only a few, so as not to block the event loop."""
         if self._size - self._position > END_BYTES:
             self._position, self._line = self._size - END_BYTES, None
         data = os.pread(self._file, min(_READ_BYTES, self._size - self._position), self._position)
@@ -216,7 +223,10 @@ class _Follower:
             self._line += rest
 
     def finish(self) -> None:
-        """Pass on a last line that has no end, and leave a file of bounded size, even if somebody has deleted it."""
+        """Pass an unfinished last line to ``on_line``, and cut the file down to its size limit.
+
+        If somebody has deleted the file, write it again.
+        """
         if self._line and self._output.on_line:
             self._output.on_line(self._line[:LINE_BYTES_MAX].decode(errors="replace"))
         if self._freed > HEAD_BYTES:
@@ -225,7 +235,7 @@ class _Follower:
             self._output.path.parent.mkdir(parents=True, exist_ok=True)
             self._output.path.write_bytes(os.pread(self._file, LOG_BYTES_MAX, 0))
 
-    def check_room(self) -> None:
+    def check_disk_space(self) -> None:
         """Raise OSError if the disk is full. Most programs do not notice that their output is lost."""
         disk = os.fstatvfs(self._file)
         free = (disk.f_bavail if os.geteuid() else disk.f_bfree) * disk.f_frsize
@@ -234,7 +244,10 @@ class _Follower:
             raise OSError(errno.ENOSPC, f"the disk with {folder} is full, so output was lost; free some space there")
 
     def _free_middle(self) -> None:
-        """Punch a hole into the file. Unlike shortening it, that cannot lose what the command appends meanwhile."""
+        """Free the disk space of the middle of the file by punching a hole into it.
+
+        Unlike truncating the file, this cannot lose output that the command appends meanwhile.
+        """
         until = self._size - END_BYTES
         until -= until % mmap.ALLOCATIONGRANULARITY
         if system.punch_hole(self._file, self._freed, until):
@@ -247,74 +260,75 @@ class _Follower:
         end = os.pread(self._file, LOG_BYTES_MAX, start)
         os.ftruncate(self._file, HEAD_BYTES)
         os.write(self._file, GAP + end)
-        moved = start - HEAD_BYTES - len(GAP)
-        self._size, self._position = self._size - moved, self._position - moved
+        removed_bytes = start - HEAD_BYTES - len(GAP)
+        self._size, self._position = self._size - removed_bytes, self._position - removed_bytes
 
 
-async def run(
-    command: Command,
+async def run_command(
+    command: PreparedCommand,
     *,
-    output: Output,
+    output: OutputFile,
     seconds: float,
     clock: Clock,
     stdin: Path | Pipes | None = None,
     silence: float | None = None,
-    held: Sequence[int] = (),
+    pass_fds: Sequence[int] = (),
     is_hopeless: Callable[[], bool] = lambda: False,
     is_waiting: Callable[[], bool] = lambda: False,
 ) -> Exit:
     """Run a command until it ends, has run for ``seconds``, or has printed nothing for ``silence`` seconds.
 
-    It inherits the file descriptors ``held``. Once ``is_hopeless`` says so, it is stopped, and counts as having ended
-    with exit code 1. While ``is_waiting`` says that it waits for a person, it is not silent; once that wait is over,
-    its time is added to ``seconds``. If this is cancelled, the command is stopped too.
+    The command inherits the file descriptors ``pass_fds``. Once ``is_hopeless`` returns True, the command is stopped,
+    and counts as having ended with exit code 1. While ``is_waiting`` returns True, the command is waiting for a person
+    and does not count as silent. After such a wait, its duration is added to ``seconds``. Cancelling this call stops
+    the command too.
 
     Raises:
-        OSError: it could not be started, or the disk is full.
+        OSError: the command could not be started, or the disk is full.
     """
     with (
         output.path.open("a+b", buffering=0) as log,
-        stopping(command.folder, held) as watchdog,
+        stopping(command.folder, pass_fds) as watchdog,
         ExitStack() as streams,
     ):
         if isinstance(stdin, Pipes):
-            source, sink = streams.enter_context(stdin.connected(log.fileno()))
+            source, sink = streams.enter_context(stdin.connect(log.fileno()))
         else:
             source, sink = streams.enter_context((stdin or Path(os.devnull)).open("rb")).fileno(), log.fileno()
-        follower = _Follower(output, log.fileno())
-        follower.check_room()
-        environment = {**command.environment, _FOLDER: str(command.folder), MARK: watchdog.mark}
+        reader = _OutputReader(output, log.fileno())
+        reader.check_disk_space()
+        environment = {**command.environment, _FOLDER_VARIABLE: str(command.folder), MARK: watchdog.mark}
         process = await ChildProcess(
-            command.words,
+            command.arguments,
             folder=command.folder,
             environment=environment,
             stdin=source,
             stdout=sink,
             stderr=log,
-            pass_fds=held,
+            pass_fds=pass_fds,
         ).start()
         ended = asyncio.ensure_future(process.wait())
         tracked = _TRACKED.get(set[int]())
         try:
             tracked.add(process.pid)
             watchdog.watch(process.pid)
-            result = await _watch(ended, follower, clock, seconds, silence, is_hopeless, is_waiting)
+            result = await _wait_for_exit(ended, reader, clock, seconds, silence, is_hopeless, is_waiting)
         finally:
             tracked.discard(process.pid)
-            await _stop(ProcessTree(process.pid, command.folder, watchdog.mark), ended, clock)
+            await _stop_process_tree(ProcessTree(process.pid, command.folder, watchdog.mark), ended, clock)
             streams.close()
-            follower.look()
-            while follower.is_behind:
+            reader.poll()
+            while reader.is_behind:
                 await clock.sleep(0)
-                follower.read()
-            follower.finish()
-        follower.check_room()
+                reader.read()
+            reader.finish()
+        reader.check_disk_space()
         return result
 
 
-async def _watch(
+async def _wait_for_exit(
     ended: asyncio.Future[int],
-    follower: _Follower,
+    reader: _OutputReader,
     clock: Clock,
     seconds: float,
     silence: float | None,
@@ -322,33 +336,33 @@ async def _watch(
     is_waiting: Callable[[], bool],
 ) -> Exit:
     """Wait until the command has ended or has to be stopped."""
-    ran = last_output = waited = 0.0
-    looked = clock.monotonic()
+    run_seconds = last_output = waited = 0.0
+    polled_at = clock.monotonic()
     while True:
-        pause = BUSY_LOOK_SECONDS if follower.is_behind else LOOK_SECONDS
+        pause = BUSY_POLL_SECONDS if reader.is_behind else POLL_SECONDS
         has_ended = await done_by(clock, clock.monotonic() + pause, ended)
-        before, looked = looked, clock.monotonic()
-        passed = looked - before if looked - before < FROZEN_SECONDS else pause
-        ran += passed
+        before, polled_at = polled_at, clock.monotonic()
+        elapsed = polled_at - before if polled_at - before < FROZEN_SECONDS else pause
+        run_seconds += elapsed
         if has_ended:
-            return Exit(Stop.SIGNAL if ended.result() < 0 else Stop.EXITED, abs(ended.result()), ran)
-        if follower.look():
-            last_output = ran
+            return Exit(Stop.SIGNAL if ended.result() < 0 else Stop.EXITED, abs(ended.result()), run_seconds)
+        if reader.poll():
+            last_output = run_seconds
         if is_waiting():
-            last_output, waited = ran, waited + passed
+            last_output, waited = run_seconds, waited + elapsed
         else:
             seconds, waited = seconds + waited, 0.0
-        follower.check_room()
+        reader.check_disk_space()
         if is_hopeless():
-            return Exit(Stop.EXITED, 1, ran)
-        if ran >= seconds:
-            return Exit(Stop.TIMEOUT, signal.SIGTERM, ran)
-        if silence is not None and ran - last_output >= silence:
-            return Exit(Stop.SILENCE, signal.SIGTERM, ran)
+            return Exit(Stop.EXITED, 1, run_seconds)
+        if run_seconds >= seconds:
+            return Exit(Stop.TIMEOUT, signal.SIGTERM, run_seconds)
+        if silence is not None and run_seconds - last_output >= silence:
+            return Exit(Stop.SILENCE, signal.SIGTERM, run_seconds)
 
 
-async def _stop(tree: ProcessTree, ended: asyncio.Future[int], clock: Clock) -> None:
-    """End what is left of a command: politely at first, then by force."""
+async def _stop_process_tree(tree: ProcessTree, ended: asyncio.Future[int], clock: Clock) -> None:
+    """Stop the remaining processes of a command: first with SIGTERM, and after a grace period with SIGKILL."""
     if tree.send(signal.SIGTERM):
         try:
             await done_by(clock, clock.monotonic() + GRACE_SECONDS, ended)

@@ -1,6 +1,7 @@
-"""Steps that put text from agents and programs on the board.
+"""Helps to propose steps that put text from agents and programs on the board.
 
-Such text is cleaned by the built-in policy first (``policy/text.py``), but the nodes may know more rules.
+Such text has already been cleaned according to the built-in policy for secrets (``policy/text.py``), but the nodes may
+have further rules.
 """
 
 from __future__ import annotations
@@ -9,15 +10,15 @@ from collections.abc import Awaitable, Callable
 
 from swoosh.client import Outcome, Refused
 
-FORBIDDEN = "the policy of the nodes forbids to show what was printed"
+FORBIDDEN_TEXT_PLACEHOLDER = "the policy of the nodes forbids to show what was printed"
 
 
-async def with_text(step: Callable[[str], Awaitable[Outcome]], text: str) -> Outcome:
-    """Take a step with this text. If the policy of the nodes forbids the text, take it with a placeholder instead."""
+async def propose_with_text(step: Callable[[str], Awaitable[Outcome]], text: str) -> Outcome:
+    """Propose a step with this text. If the nodes' policy forbids the text, propose it with a placeholder instead."""
     outcome = await step(text)
-    return await step(FORBIDDEN) if isinstance(outcome, Refused) and outcome.findings else outcome
+    return await step(FORBIDDEN_TEXT_PLACEHOLDER) if isinstance(outcome, Refused) and outcome.findings else outcome
 
 
-def refused_by(outcome: Outcome, *guards: str) -> bool:
-    """Whether one of these guards has refused a step. Other refusals say nothing about who has a task."""
+def is_refused_by(outcome: Outcome, *guards: str) -> bool:
+    """Return whether one of these guards has refused a step. Other refusals do not show who has claimed a task."""
     return isinstance(outcome, Refused) and outcome.failing_guard in guards

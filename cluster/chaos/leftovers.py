@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from cluster.agents.local.throwaway import state_folder
-from cluster.agents.names import hold, is_held
+from cluster.agents.names import is_locked, try_lock
 from cluster.chaos.faults import Aborted
 from cluster.runtime.durable import new_file, sync_names
 from swoosh.errors import UNREADABLE
@@ -39,7 +39,7 @@ class Record:
     def __init__(self, cluster_id: str, endpoints: list[str]) -> None:
         """Raises Aborted: another run has it, or it is damaged."""
         self.path = leftovers_folder() / f"{cluster_id.encode().hex()[:128]}.json"
-        lock = hold(self.path.with_suffix(".lock"))
+        lock = try_lock(self.path.with_suffix(".lock"))
         if lock is None:
             raise Aborted("another `swoosh chaos` is running against this cluster; wait for it, or stop it")
         self._lock = lock
@@ -71,7 +71,9 @@ def recorded_cluster(endpoints: list[str]) -> str | None:
 
 def unrepaired() -> list[Leftovers]:
     """What runs have left that no longer run."""
-    return [_read(path) for path in sorted(leftovers_folder().glob("*.json")) if not is_held(path.with_suffix(".lock"))]
+    return [
+        _read(path) for path in sorted(leftovers_folder().glob("*.json")) if not is_locked(path.with_suffix(".lock"))
+    ]
 
 
 def _read(path: Path) -> Leftovers:

@@ -81,6 +81,6 @@ def _is_key_of_workspace(key: Key) -> bool:
     """Whether the key is that of the workspace for which the command was started, or of the one that it runs in."""
     for home in filter(None, (own_workspace(), home_here())):
         with suppress(OSError, ValueError):
-            if home.identity and home.key().principal == key.principal:
+            if home.agent_name and home.key().principal == key.principal:
                 return True
     return False

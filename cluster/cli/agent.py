@@ -138,7 +138,7 @@ def agent(
     from cluster.agents.adapters.plain import Plain
     from cluster.agents.adapters.registry import adapter_for
     from cluster.agents.evidence.policy.conclusions import EvidenceMode
-    from cluster.agents.home import home_of
+    from cluster.agents.home import find_home
     from cluster.agents.interfaces import RepositoryError, SandboxMode
     from cluster.agents.local.forge_use import use_in_command
     from cluster.agents.local.readiness import check_agents
@@ -161,7 +161,7 @@ def agent(
 
     async def go() -> bool:
         adapter = Plain(command) if known is None else adapter_for(known)
-        home = await home_of(Path.cwd())
+        home = await find_home(Path.cwd())
         await use_in_command(home, SystemClock())
         default = default_mode(has_adapter=known is not None, allows_commands=allow_commands)
         mode = await choose(SandboxMode(sandbox) if sandbox else None, default, say)

@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 import msgspec
 
-from cluster.agents.home import home_of, keys_to_trust
+from cluster.agents.home import find_home, read_trusted_keys
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import listed, one_line
 from cluster.agents.receipts import audit as audits
@@ -58,8 +58,8 @@ def audit(
     """
 
     async def read() -> tuple[Trust, list[str], audits.Audit]:
-        home = await home_of(Path.cwd())
-        trust = parse_trust(keys or await keys_to_trust(home))
+        home = await find_home(Path.cwd())
+        trust = parse_trust(keys or await read_trusted_keys(home))
         revisions = [revision] if revision else await default_revisions(home.top)
         history = await read_history(home.top, revisions)
         comparison = await compare(home.top, history, all_merges=strict)

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 import click
 
-from cluster.agents.home import Home, home_of
+from cluster.agents.home import Home, find_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.cli.completion import task_ids
@@ -65,7 +65,7 @@ def _is_up() -> bool:
 def home_here() -> Home | None:
     """The repository around the present folder, if there is one."""
     try:
-        return asyncio.run(home_of(Path.cwd()))
+        return asyncio.run(find_home(Path.cwd()))
     except (RepositoryError, OSError):
         return None
 

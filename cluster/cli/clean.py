@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 from rich.filesize import decimal
 
-from cluster.agents.home import Home, home_of
+from cluster.agents.home import Home, find_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.cli.errors import run
 from cluster.cli.messages import fail, say
@@ -59,7 +59,7 @@ def clean(repository: Path | None, yes: bool, unmerged: bool, output: str) -> No
 def _home(repository: Path | None) -> Home | None:
     """The named repository, or else the one around the present folder, if there is one."""
     try:
-        return run(home_of(repository or Path.cwd()))
+        return run(find_home(repository or Path.cwd()))
     except RepositoryError as error:
         if repository:
             raise

@@ -15,8 +15,8 @@ import click
 from click.core import ParameterSource
 
 from cluster.agents.connecting import is_stopped
-from cluster.agents.copies import IsACopy, refuse_copy
-from cluster.agents.home import home_of
+from cluster.agents.copies import CopiedRepositoryError, refuse_copy
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.cli import known_clusters
 from cluster.cli.errors import run
@@ -155,7 +155,7 @@ def connected(command: Command) -> Command:
     def wrapped(endpoints: tuple[str, ...], token: str | None, output: str, timeout: float, **arguments: Any) -> Any:
         try:
             nodes = find_own_nodes(click.get_current_context())
-        except IsACopy as error:
+        except CopiedRepositoryError as error:
             fail(str(error))
         result = command(Connection(endpoints, output, timeout, token, nodes), **arguments)
         if nodes and nodes.are_in_use and arguments.get("key") and not nodes.home.is_up:  # only changes need a key
@@ -180,7 +180,7 @@ def find_own_nodes(ctx: click.Context) -> NodesOnDemand | None:
     known = known_clusters.of(ctx)
     if known.endpoints and ParameterSource.COMMANDLINE not in map(ctx.get_parameter_source, ("endpoints", "cluster")):
         with suppress(RepositoryError, OSError, ValueError):
-            home = asyncio.run(home_of(Path.cwd()))
+            home = asyncio.run(find_home(Path.cwd()))
             if home.membership().key == known.key:  # and not that of an agent's workspace
                 refuse_copy(home)
                 if home.nodes_folder.exists():

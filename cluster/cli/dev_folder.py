@@ -13,7 +13,7 @@ from pathlib import Path
 
 from cluster.agents.connecting import RUNNING_LOCK
 from cluster.agents.local.node_ports import FIRST_PORT, free_base_port, ports_of, write_ports
-from cluster.agents.names import is_held
+from cluster.agents.names import is_locked
 from cluster.cli.init import KEY_ROLES, WINDOWS, Plan, create, renew_license, window_settings
 from cluster.cli.local_cluster import PEOPLE, LocalServer
 from cluster.network.node_list import SUMMARY, NodeList
@@ -93,7 +93,7 @@ def _make(folder: Path, base_port: int, clock: Clock) -> None:
 
 def _reopen(folder: Path, port: int | None, clock: Clock) -> None:
     """The cluster keeps its ports unless the user names another, since programs may know them."""
-    if is_held(folder / RUNNING_LOCK):
+    if is_locked(folder / RUNNING_LOCK):
         raise OSError(f"another `swoosh dev` is using {folder}; stop it, or name another folder with --data")
     server, earlier = LocalServer(), ports_of(folder)
     base_port = free_base_port(port or earlier[0], len(earlier) // 2, server)

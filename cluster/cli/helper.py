@@ -63,7 +63,7 @@ def helper(
     projects' repositories. It runs each project's check, and thus code that agents wrote, with your rights unless
     --sandbox limits them. See docs/merging.md.
     """
-    from cluster.agents.credentials import HELD
+    from cluster.agents.credentials import CREDENTIALS
     from cluster.agents.forges.tokens import NoToken, Tokens, guard_tokens
     from cluster.agents.workspace.sandbox import choose
     from cluster.worker.helper import ForgeAccess, Helper, Settings
@@ -81,7 +81,7 @@ def helper(
 
     async def go() -> None:
         if forge_token_file:
-            HELD.add(tokens.read_file().value)
+            CREDENTIALS.add(tokens.read_file().value)
         if kind and not (forge_api or projects):
             say("The token goes to whatever host a project names. To prevent that, name your forge with --forge-api.")
         settings = Settings(projects, check_timeout, await choose(SandboxMode(sandbox), SandboxMode.OFF, say), access)

@@ -8,11 +8,11 @@ from pathlib import Path
 import click
 
 from cluster.agents.git.command import GitError
-from cluster.agents.home import Home, home_of
+from cluster.agents.home import Home, find_home
 from cluster.agents.local.invitation import SEED_BYTES, Invitation, issue
 from cluster.agents.local.pinned_key import endpoints_to_invite_to, keeping_pin
 from cluster.agents.local.project import address_of
-from cluster.agents.names import word_of
+from cluster.agents.names import to_agent_name
 from cluster.agents.policy.startup.start import Rights
 from cluster.cli.connection import Connection, connected
 from cluster.cli.join import address_option, is_loopback, warn_of_plain_http
@@ -57,7 +57,7 @@ def invite(
     It prints a `swoosh join` command for NAME, which works once. Another invitation for the same name replaces an
     unused one. `swoosh identity revoke NAME` takes it back, before or after it was used.
     """
-    if name != word_of(name) or len(name) > limits.INVITED_NAME_CHARS_MAX:
+    if name != to_agent_name(name) or len(name) > limits.INVITED_NAME_CHARS_MAX:
         raise click.UsageError(
             f"NAME is up to {limits.INVITED_NAME_CHARS_MAX} lower-case letters, digits and hyphens, such as build-2"
         )
@@ -93,7 +93,7 @@ def invite(
 async def _home_of(connection: Connection, project: str) -> Home | None:
     """The repository around the present folder, if it belongs to this cluster and project."""
     with suppress(GitError, OSError, ValueError):
-        home = await home_of(Path.cwd())
+        home = await find_home(Path.cwd())
         member = home.membership()
         if member.project == project and {*member.endpoints} & {*connection.endpoints}:
             return home

@@ -21,7 +21,7 @@ from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
 from cluster.agents.git.command import GitError
-from cluster.agents.home import Home, Membership, config_folder, home_of
+from cluster.agents.home import Home, Membership, config_folder, find_home
 from cluster.agents.local import dev_record
 from cluster.network.ports import is_unserved
 from swoosh import text
@@ -137,7 +137,7 @@ def _of_workspace() -> Membership | None:
 def _of_repository() -> Membership:
     """The cluster of the git repository around the present folder, if `swoosh up` has taken it in."""
     try:
-        return asyncio.run(home_of(Path.cwd())).membership()
+        return asyncio.run(find_home(Path.cwd())).membership()
     except (GitError, OSError, ValueError):
         return Membership()
 

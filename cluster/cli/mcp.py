@@ -62,10 +62,10 @@ def mcp(ctx: click.Context, name: str, labels: tuple[str, ...], listen: str | No
 
 async def _use_forge() -> None:
     from cluster.agents.git.command import GitError
-    from cluster.agents.home import home_of
+    from cluster.agents.home import find_home
 
     with suppress(GitError):  # outside a repository, the tools say what is wrong
-        await use_known_forge(await home_of(Path.cwd()))
+        await use_known_forge(await find_home(Path.cwd()))
 
 
 async def _over_stdio(name: str, labels: tuple[str, ...]) -> None:
@@ -102,7 +102,7 @@ def install(agents: tuple[str, ...], yes: bool) -> None:
     cursor or vscode. Default: those that are on this machine.
     """
     from cluster.agents.git.command import GitError
-    from cluster.agents.home import home_of
+    from cluster.agents.home import find_home
     from cluster.agents.mcp.install import AGENTS, changes
 
     if unknown := [name for name in agents if name not in AGENTS]:
@@ -112,7 +112,7 @@ def install(agents: tuple[str, ...], yes: bool) -> None:
         fail(f"no supported coding agent is installed on this machine; name one: {', '.join(AGENTS)}")
     program = "swoosh" if shutil.which("swoosh") else str(Path(sys.argv[0]).absolute())
     try:
-        top = run(home_of(Path.cwd())).top
+        top = run(find_home(Path.cwd())).top
         found = {change.path: change for name in names for change in changes(top, name, program)}
         for change in found.values():
             _offer(change, yes=yes)

@@ -9,7 +9,7 @@ from shlex import quote
 
 import click
 
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local import moving
 from cluster.agents.local.files import former_nodes_folder
@@ -56,7 +56,7 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
 
     try:
         with in_one_line():
-            home = run(home_of(Path()))
+            home = run(find_home(Path()))
             endpoints = moving.move(home, directory, make_cluster).endpoints
     except (RepositoryError, ValueError) as error:
         fail(str(error))

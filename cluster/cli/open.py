@@ -63,7 +63,7 @@ def open(
     """
     source = click.get_current_context().get_parameter_source
     is_named = ParameterSource.COMMANDLINE in (source("endpoints"), source("cluster"))
-    has_own_page = not is_named and (home := home_here()) is not None and (home.file.exists() or home.is_up)
+    has_own_page = not is_named and (home := home_here()) is not None and (home.cluster_file.exists() or home.is_up)
     try:
         if has_own_page:
             _show(_page_of_repository(project, task), only_print=only_print)

@@ -8,10 +8,10 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
-from cluster.agents.connecting import OwnNodes, temporary_endpoints
+from cluster.agents.connecting import OwnNodesTransport, read_temporary_endpoints
 from cluster.agents.home import Home
 from cluster.agents.local.files import commands_lock
-from cluster.agents.names import hold, is_held, is_shared, wait_for_lock
+from cluster.agents.names import has_shared_lock, is_locked, try_lock, wait_for_lock
 from cluster.runtime.children import PACKAGES, BlockingProcess, ChildProcess, Stream, python_command
 from cluster.runtime.clock import stand_still
 from swoosh.client import ClientError
@@ -47,7 +47,7 @@ class NodesOnDemand:
             ended, self._process = self._process, None
             if (why := ended.communicate()[1].decode(errors="replace").strip()) and ended.returncode:
                 raise ClientError(f"the board of {self.home.top} cannot be opened: {why}")
-        if not self._process and (lock := hold(self.home.temporary_lock)) is not None:
+        if not self._process and (lock := try_lock(self.home.temporary_lock)) is not None:
             try:
                 os.ftruncate(lock, 0)
                 self._process = ChildProcess(
@@ -58,7 +58,7 @@ class NodesOnDemand:
                 ).start_blocking()
             finally:
                 os.close(lock)
-        return temporary_endpoints(self.home)
+        return read_temporary_endpoints(self.home)
 
     def close(self) -> None:
         """The last command waits until the nodes have ended, so that the folder can be copied or moved after it."""
@@ -66,8 +66,8 @@ class NodesOnDemand:
             return
         os.close(self._lock)
         self._lock = None
-        while is_held(self.home.temporary_lock):
-            if is_shared(commands_lock(self.home)):
+        while is_locked(self.home.temporary_lock):
+            if has_shared_lock(commands_lock(self.home)):
                 return
             stand_still(LOOK_SECONDS)
         if self._process:
@@ -75,7 +75,7 @@ class NodesOnDemand:
             self._process = None
 
 
-class StartingTransport(OwnNodes):
+class StartingTransport(OwnNodesTransport):
     """Starts the nodes if they are stopped. Once it has reached those of `swoosh up`, it starts none: a command that
     follows the log must not undo `swoosh stop`."""
 

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.command import inherited
+from cluster.agents.git.command import inherited_environment
 from cluster.runtime.children import ChildProcess, ProcessGroup, Stream
 
 _NOT_FOUND = 127
@@ -18,7 +18,7 @@ _NOT_FOUND = 127
 
 def wants_colour() -> bool:
     """Whether a diff gets colours: on a terminal, unless ``NO_COLOR`` or git's ``color.diff`` says otherwise."""
-    is_wanted = sys.stdout.isatty() and not inherited().get("NO_COLOR")
+    is_wanted = sys.stdout.isatty() and not inherited_environment().get("NO_COLOR")
     return is_wanted and _ask_git("config", "--get-colorbool", "color.diff", "true") == "true"
 
 
@@ -56,7 +56,7 @@ def _run(command: str, data: bytes | None, *arguments: str) -> int:
     """Run a shell command as git runs pagers and editors. Ctrl-C is for that program while it runs."""
     child = ChildProcess(
         ("/bin/sh", "-c", command, command, *arguments),
-        environment={"LESS": "FRX", "LV": "-c", **inherited()},
+        environment={"LESS": "FRX", "LV": "-c", **inherited_environment()},
         stdin=Stream.INHERITED if data is None else Stream.PIPE,
         stdout=Stream.INHERITED,
         stderr=Stream.INHERITED,

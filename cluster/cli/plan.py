@@ -103,7 +103,7 @@ def plan(
         fail(f"`swoosh up` is not running, so name the agent that plans: {command}")
     with _planner(home, name, options):
         member = home.membership()
-        connection = replace(connection, endpoints=member.endpoints, token=member.token())
+        connection = replace(connection, endpoints=member.endpoints, token=member.read_token())
         session = Session(connection, member.project, home.key(), home)
         _Planning(session, name, yes, is_alone=True).see_through(wanted)
         _suggest_up(session, name, options)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.receipts.store import ReceiptStore
 from cluster.cli.errors import run
@@ -46,7 +46,7 @@ def _exchange(step: Callable[[ReceiptStore, str], Awaitable[None]], remote: str 
     """Returns the remote, and how many receipts this repository has before and after the step."""
 
     async def go() -> tuple[str, int, int]:
-        home = await home_of(Path.cwd())
+        home = await find_home(Path.cwd())
         store, chosen = ReceiptStore(home.top), remote or home.remote or "origin"
         before = await store.count()
         await step(store, chosen)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.names import names_in_use
 from cluster.cli.errors import run
@@ -56,7 +56,7 @@ def _report(repository: Path, output: str, *, stop_first: bool) -> None:
     from cluster.agents.local.records import current_report
 
     async def go() -> Report:
-        home, clock = await home_of(repository), SystemClock()
+        home, clock = await find_home(repository), SystemClock()
         background.refuse_agents(home, "stop" if stop_first else "report")
         if stop_first and home.is_up:
             say("Stopping `swoosh up`. Its agents save their work first.")
@@ -90,7 +90,7 @@ def _diff(repository: Path, output: str) -> None:
     from cluster.cli.task_diff import Change, change_of, print_change
 
     async def go() -> Change:
-        home = await home_of(repository)
+        home = await find_home(repository)
         background.refuse_agents(home, "report")
         known = await records.read_board(home) or records.load(home)
         if known is None:

@@ -57,7 +57,7 @@ def logs(
     if not files.is_valid(files.name_of(task, 1, reviewer)):
         fail("no task or reviewer can have this name; `swoosh task show TASK` lists the attempts and reviews")
     printer = _Printer(home, task, reviewer, full=full, as_json=connection.as_json)
-    if home.file.exists() and project != home.membership().project:
+    if home.cluster_file.exists() and project != home.membership().project:
         fail(f"this repository has no transcripts of the project {project}; run this in that project's repository")
     try:
         is_down = not follow and connection.is_stopped

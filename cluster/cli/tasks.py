@@ -120,7 +120,7 @@ def show(connection: Connection, project: str, task: str) -> None:
 
     It also says why the task is waiting, and which commands you can use on it.
     """
-    from cluster.agents.checks.output_location import where_output_is
+    from cluster.agents.checks.output_location import describe_output_location
     from cluster.agents.policy.plans.proposal_text import proposal_text
     from cluster.agents.runner import prompts
 
@@ -149,7 +149,7 @@ def show(connection: Connection, project: str, task: str) -> None:
         click.echo(plain("\n".join(task_wording.details(task, seen))))
         return
     home = home_here() if found.attempts or found.checks or found.state == TaskState.CLAIMED else None
-    past = [*_attempts(task, found, home), *check_lines(found, lambda check: where_output_is(home, check))]
+    past = [*_attempts(task, found, home), *check_lines(found, lambda check: describe_output_location(home, check))]
     by, now = f" by {one_line(found.agent)}" if found.agent else "", now_ms()
     state = f"{found.state}{by} for {elapsed(now - found.since_ms)}"
     details = list(task_wording.details(task, seen, running_check(queue, now), Workers.of(pools, now)))

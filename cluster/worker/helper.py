@@ -19,7 +19,7 @@ from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges import discovery
 from cluster.agents.forges.discovery import LABEL, Connection, GitRemote
 from cluster.agents.forges.tokens import NamedBy, Tokens
-from cluster.agents.home import Home, clone_of, home_of
+from cluster.agents.home import Home, find_home, open_cached_clone
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.issues.driver import IssueSync
 from cluster.agents.merger import Merger
@@ -225,4 +225,4 @@ async def _home_of_project(client: Client, project: str) -> Home:
         raise ValueError("the project names no repository, so the helper neither merges its work nor ingests content")
     address = repository_of(named)
     parts = urlsplit(address)
-    return await home_of(Path(unquote(parts.path))) if parts.scheme == "file" else await clone_of(address)
+    return await find_home(Path(unquote(parts.path))) if parts.scheme == "file" else await open_cached_clone(address)

@@ -6,14 +6,14 @@ import shutil
 import pytest
 
 from cluster import config
-from cluster.agents.connecting import RUNNING_LOCK, client_of
-from cluster.agents.copies import IsACopy, original_of
-from cluster.agents.home import OUTSIDE_KEYS, Membership, cache_folder, home_of
+from cluster.agents.connecting import RUNNING_LOCK, open_client
+from cluster.agents.copies import CopiedRepositoryError, find_original
+from cluster.agents.home import OUTSIDE_KEYS, Membership, find_home, user_cache_folder
 from cluster.agents.local import node_ports
 from cluster.agents.local.background import exclusively
 from cluster.agents.local.membership import Join, OwnCluster, join, own_nodes
 from cluster.agents.local.plan_checkout import PlanCheckout
-from cluster.agents.names import hold
+from cluster.agents.names import try_lock
 from cluster.agents.page.address import token_of
 from cluster.cli.local_cluster import LocalServer
 from cluster.runtime.clock import ManualClock
@@ -41,7 +41,7 @@ def repository(tmp_path, monkeypatch, taken):
 
 @pytest.fixture
 async def home(repository):
-    return await home_of(repository.path)
+    return await find_home(repository.path)
 
 
 def start(home, **wanted):
@@ -58,11 +58,11 @@ def port(home):
 
 
 async def copied(home, name="copy"):
-    return await home_of(shutil.copytree(home.top, home.top.with_name(name), symlinks=True))
+    return await find_home(shutil.copytree(home.top, home.top.with_name(name), symlinks=True))
 
 
 async def moved(home):
-    return await home_of(home.top.rename(home.top.with_name("moved")))
+    return await find_home(home.top.rename(home.top.with_name("moved")))
 
 
 @pytest.mark.parametrize("case", ["plain", "of version 0.7", "no cache", "original moved"])
@@ -72,7 +72,7 @@ async def test_a_copy_gets_other_ports_although_the_original_is_stopped(home, ca
         (home.folder / "identity").unlink()
     copy = await copied(home)
     if case == "no cache":
-        shutil.rmtree(cache_folder())
+        shutil.rmtree(user_cache_folder())
     if case == "original moved":
         home = await moved(home)
         assert not start(home)
@@ -85,7 +85,7 @@ async def test_a_moved_folder_keeps_its_ports_from_later_repositories(home, tmp_
     start(home)
     home = await moved(home)
     assert not start(home)
-    start(other := await home_of(Repository(tmp_path / "other").path))
+    start(other := await find_home(Repository(tmp_path / "other").path))
     assert (port(home), port(other)) == (8101, 8111)
 
 
@@ -93,17 +93,17 @@ async def test_a_backup_that_is_restored_in_place_is_the_original(home):
     start(home)
     backup, damaged = await copied(home, "backup"), await moved(home)
     backup.top.rename(home.top)
-    assert not start(home) and port(home) == 8101 and original_of(damaged) == home.git_folder
+    assert not start(home) and port(home) == 8101 and find_original(damaged) == home.git_folder
 
 
 async def test_a_linked_worktree_and_a_symbolic_link_are_no_copies(repository, home, tmp_path):
     start(home)
     repository.commit({"readme": "hello"})
     repository.git("worktree", "add", "--quiet", "../linked")
-    assert not start(await home_of(tmp_path / "linked"))
+    assert not start(await find_home(tmp_path / "linked"))
     elsewhere = await moved(home)
     home.top.symlink_to(elsewhere.top)
-    assert not start(elsewhere) and not start(await home_of(home.top)) and port(home) == 8101
+    assert not start(elsewhere) and not start(await find_home(home.top)) and port(home) == 8101
 
 
 async def test_three_nodes_get_other_ports_and_keep_the_users_settings(home):
@@ -149,18 +149,18 @@ async def test_a_port_that_other_machines_know_is_left_only_on_request(home, tak
     taken.add(8101)
     with pytest.raises(OSError, match="with --port and tell the machines"):
         start(home)
-    assert "swoosh up --join URL" in start(home, port=9001) and port(home) == 9001 and home.membership().token()
+    assert "swoosh up --join URL" in start(home, port=9001) and port(home) == 9001 and home.membership().read_token()
 
 
 async def test_a_client_reaches_only_nodes_that_run_in_this_folder_and_follows_their_address(home):
     async with listening(Desk()) as url:
         home.join(ELSEWHERE, key := Key.generate())
         home.nodes_folder.mkdir()
-        async with client_of(home, key) as patient, client_of(home, key, Policy(budget=0.1)) as hasty:
+        async with open_client(home, key) as patient, open_client(home, key, Policy(budget=0.1)) as hasty:
             home.join(Membership((url,), "atlas"), key)
             with pytest.raises(Unavailable, match="are not running"):
                 await hasty.health()
-            with os.fdopen(hold(home.nodes_folder / RUNNING_LOCK)):
+            with os.fdopen(try_lock(home.nodes_folder / RUNNING_LOCK)):
                 assert (await patient.health())["cluster_id"]
                 home.temporary_lock.write_text(url)  # agents must not begin work on such nodes
                 with pytest.raises(Unavailable, match="are not running"):
@@ -174,18 +174,18 @@ async def test_a_copy_of_a_joined_clone_is_refused_until_the_original_is_gone(ho
     if not has_identity:
         (home.folder / "identity").unlink()
     copy = await copied(home)
-    with pytest.raises(IsACopy):
+    with pytest.raises(CopiedRepositoryError):
         start(copy)
     monkeypatch.chdir(copy.top)
     assert f"is a copy of {home.git_folder}" in (await typed("task", "add", "Write it")).stderr
-    with pytest.raises(IsACopy):
-        client_of(copy, copy.key())
+    with pytest.raises(CopiedRepositoryError):
+        open_client(copy, copy.key())
     shutil.rmtree(home.top)
     assert not start(copy)
 
 
 async def test_a_joined_clone_that_is_moved_keeps_its_plans_and_is_no_copy_of_another_clone(home, tmp_path):
-    key, second = Key.generate(), await home_of(Repository(tmp_path / "second").path)
+    key, second = Key.generate(), await find_home(Repository(tmp_path / "second").path)
     for each in (home, second):
         with exclusively(each):
             each.join(ELSEWHERE, key)
@@ -203,11 +203,11 @@ async def test_a_copy_that_joins_by_itself_gets_agents_of_its_own(repository, ho
     async with listening(desk) as url:
         with exclusively(home):
             await join(home, wanted := Join((url,), key, key_file=tmp_path / "op.pem"))
-        home.key_file("ada").parent.mkdir()
-        home.key_file("ada").touch()
+        home.agent_key_file("ada").parent.mkdir()
+        home.agent_key_file("ada").touch()
         for each in (copy := await copied(home), home):
             await join(each, wanted)
-    assert not original_of(copy) and not copy.key_file("ada").exists() and home.key_file("ada").exists()
+    assert not find_original(copy) and not copy.agent_key_file("ada").exists() and home.agent_key_file("ada").exists()
     assert [link.readlink() for link in (home.folder / OUTSIDE_KEYS).iterdir()] == [tmp_path / "op.pem"]
 
 

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.agents.git.command import GitError, git
-from cluster.agents.home import Membership, home_of
+from cluster.agents.home import Membership, find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.runner.pool import Options
 from cluster.agents.runner.start import run_agents
@@ -26,10 +26,10 @@ async def test_a_worktree_finds_the_cluster_of_its_repository(tmp_path: Path) ->
     top = tmp_path / "atlas"
     Repository(top).commit({"readme": "hello\n"})
     key, joined = Key.generate(), Membership(("http://127.0.0.1:8101",), "atlas")
-    (await home_of(top)).join(joined, key)
+    (await find_home(top)).join(joined, key)
     await git(top, "worktree", "add", "-q", "-b", "other", str(tmp_path / "other"))
     (tmp_path / "other" / "folder").mkdir()
-    home = await home_of(tmp_path / "other" / "folder")
+    home = await find_home(tmp_path / "other" / "folder")
     assert home.membership() == replace(joined, key=str(top / ".git" / "swoosh" / "key.pem"))
     assert home.key().principal == key.principal
     assert (home.folder / "key.pem").stat().st_mode & 0o077 == 0
@@ -37,36 +37,36 @@ async def test_a_worktree_finds_the_cluster_of_its_repository(tmp_path: Path) ->
 
 
 async def test_nodes_that_ask_for_a_token_get_that_of_the_repository(tmp_path: Path) -> None:
-    home, key = await home_of(Repository(tmp_path / "atlas").path), Key.generate()
+    home, key = await find_home(Repository(tmp_path / "atlas").path), Key.generate()
     (tmp_path / "token").write_text("sesame\n")
     async with listening(Desk(read_tokens=("sesame",))) as url:
         home.join(Membership((url,), "atlas", token_file=str(tmp_path / "token")), key)
-        async with home.membership().client(key) as client:
+        async with home.membership().open_client(key) as client:
             assert await client.state("atlas") is None
 
 
 async def test_a_key_that_was_not_written_is_made_anew(tmp_path: Path) -> None:
     Repository(tmp_path / "atlas")
-    home, key = await home_of(tmp_path / "atlas"), Key.generate()
+    home, key = await find_home(tmp_path / "atlas"), Key.generate()
     (home.folder / "agents").mkdir(parents=True)
     (home.folder / "key.pem").touch()
     (home.folder / "agents" / "ada.pem").touch()
     home.join(Membership(("http://127.0.0.1:8101",), "atlas"), key)
     assert home.key().principal == key.principal
     admin = sdk(World(), "root")
-    agent, name = await home.agent_key("ada", admin, PROJECT)
+    agent, name = await home.register_agent("ada", admin, PROJECT)
     assert (await Board(admin, PROJECT).names())[agent.principal] == name == "ada"
 
 
 async def test_a_power_cut_loses_no_key_that_the_cluster_knows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    home, kept = await home_of(Repository(tmp_path / "atlas").path), synced(monkeypatch)
+    home, kept = await find_home(Repository(tmp_path / "atlas").path), synced(monkeypatch)
     home.join(Membership(("http://127.0.0.1:8101",), "atlas"), Key.generate())
-    await home.agent_key("ada", sdk(World(), "root"), PROJECT)
+    await home.register_agent("ada", sdk(World(), "root"), PROJECT)
     assert [path for path in home.folder.rglob("*") if path.stat().st_ino not in kept] == []
 
 
 async def test_a_full_disk_leaves_the_key_that_was_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    home, key = await home_of(Repository(tmp_path / "atlas").path), Key.generate()
+    home, key = await find_home(Repository(tmp_path / "atlas").path), Key.generate()
     joined = Membership(("http://127.0.0.1:8101",), "atlas")
     home.join(joined, key)
 
@@ -83,22 +83,22 @@ async def test_agents_begin_with_no_remote_that_does_not_exist(tmp_path: Path) -
     repository = Repository(tmp_path / "atlas")
     repository.git("config", "swoosh.remote", "orign")
     async with listening(Desk()) as url:
-        (await home_of(repository.path)).join(Membership((url,), "atlas"), Key.generate())
+        (await find_home(repository.path)).join(Membership((url,), "atlas"), Key.generate())
         with pytest.raises(GitError, match="'orign' does not appear to be a git repository"):
-            await run_agents(await home_of(repository.path), [], Options(), SandboxMode.OFF, print)
+            await run_agents(await find_home(repository.path), [], Options(), SandboxMode.OFF, print)
 
 
 async def test_agents_of_two_machines_have_different_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     admin, names = sdk(World(), "root", SystemEntropy()), list[str]()
     for machine in ("north", "south.example"):
         monkeypatch.setattr("platform.node", lambda machine=machine: machine)
-        home = await home_of(Repository(tmp_path / machine).path)
+        home = await find_home(Repository(tmp_path / machine).path)
         home.folder.mkdir()
-        names += [(await home.agent_key("claude-1", admin, PROJECT))[1] for _ in range(2)]
+        names += [(await home.register_agent("claude-1", admin, PROJECT))[1] for _ in range(2)]
     assert names == ["claude-1", "claude-1", "claude-1-south", "claude-1-south"]
     assert {"claude-1", "claude-1-south"} <= set((await Board(admin, PROJECT).names()).values())
 
 
 async def test_a_folder_without_a_repository_is_named(tmp_path: Path) -> None:
     with pytest.raises(GitError, match="is not in a git repository; go to one"):
-        await home_of(tmp_path)
+        await find_home(tmp_path)

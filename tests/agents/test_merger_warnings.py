@@ -2,7 +2,7 @@
 
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.steps import FORBIDDEN
+from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
 from swoosh.state import Delivery
 from tests.helpers.forge_servers.server import reply_of
 from tests.helpers.merging import sure
@@ -47,7 +47,7 @@ async def test_a_warning_about_merging_ends_when_a_forge_takes_over(team):
 async def test_a_warning_with_forbidden_text_is_recorded_without_it(team):
     team.world.forbidden = "a test fails"
     await break_main(team)
-    assert [(each.text, each.detail) for each in team.queue.warnings] == [(FORBIDDEN, "")]
+    assert [(each.text, each.detail) for each in team.queue.warnings] == [(FORBIDDEN_TEXT_PLACEHOLDER, "")]
 
 
 @story
@@ -97,11 +97,11 @@ async def test_errors_of_a_forge_are_warnings_until_it_answers_again(team):
 def test_statechart_5_leaves_a_warning_with_its_merger_until_the_upgrade():
     async def run(team):
         merger = (await break_main(team)).merger
-        assert merger.is_held_up
+        assert merger.is_following_blocked
         assert [each.code for each in merger.unrecorded_warnings()] == [Problem.COMMITS_LEFT_OUT]
         team.push("main", {"state": "mended\n"})
         await team.until(lambda: not merger.unrecorded_warnings())
-        assert not merger.is_held_up
+        assert not merger.is_following_blocked
         team.push("main", {"state": "broken\n"})
         await team.until(merger.unrecorded_warnings)
         team.upgrade()

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from cluster.agents import process
-from cluster.agents.interfaces import Command
+from cluster.agents.interfaces import PreparedCommand
 from cluster.agents.policy.runs import Stop
-from cluster.agents.process import GAP, Output
+from cluster.agents.process import GAP, OutputFile
 from cluster.runtime.children import PACKAGES
 from cluster.runtime.clock import SystemClock
 
@@ -22,7 +22,7 @@ linux = pytest.mark.skipif(sys.platform != "linux", reason="the test uses setsid
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch):
-    monkeypatch.setattr(process, "LOOK_SECONDS", 0.01)
+    monkeypatch.setattr(process, "POLL_SECONDS", 0.01)
 
 
 @pytest.fixture
@@ -49,11 +49,13 @@ class Stepping(SystemClock):
 class Shell:
     def __init__(self, folder):
         self.folder, self.lines = folder, []
-        self.output = Output(folder / "logs" / "out.log", self.lines.append)
+        self.output = OutputFile(folder / "logs" / "out.log", self.lines.append)
 
     async def run(self, script, **options):
-        command = Command(("sh", "-c", script), self.folder, dict(os.environ))
-        return await process.run(command, **{"output": self.output, "seconds": 100, "clock": SystemClock(), **options})
+        command = PreparedCommand(("sh", "-c", script), self.folder, dict(os.environ))
+        return await process.run_command(
+            command, **{"output": self.output, "seconds": 100, "clock": SystemClock(), **options}
+        )
 
     async def until(self, holds):
         while not holds():
@@ -91,7 +93,9 @@ async def test_a_signal_is_no_exit_code(sh):
 
 async def test_a_missing_program_cannot_be_started(sh):
     with pytest.raises(FileNotFoundError):
-        await process.run(Command(("no-such-program",), sh.folder, {}), output=sh.output, seconds=1, clock=Stepping())
+        await process.run_command(
+            PreparedCommand(("no-such-program",), sh.folder, {}), output=sh.output, seconds=1, clock=Stepping()
+        )
 
 
 async def test_time_in_which_the_machine_slept_is_not_counted(sh):

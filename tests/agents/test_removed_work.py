@@ -3,7 +3,7 @@
 import pytest
 
 from chaos.workload import merges
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.status.result import result_of
@@ -62,7 +62,7 @@ async def test_a_choice_brings_the_removed_work_that_it_depends_on_and_the_repor
     remove_finished(story.world.solo)
     assert await take(story, "two") == [("one", "First"), ("two", "Second")]
     board, queue = await story.board().read_with_queue()
-    result = result_of(board, await outstanding(await home_of(story.atlas.path), board, queue))
+    result = result_of(board, await outstanding(await find_home(story.atlas.path), board, queue))
     assert (result.tasks, result.unchecked, result.untested) == (["other"], 0, 0)
 
 
@@ -119,7 +119,7 @@ async def test_a_target_that_loses_the_work_gets_it_back_and_a_reset_drops_it(st
     story.atlas.git("branch", "--force", TARGET, story.base)
     await story.merge()
     assert story.files() == {"one"}
-    home, board = await home_of(story.atlas.path), story.board()
+    home, board = await find_home(story.atlas.path), story.board()
     with pytest.raises(ValueError, match="git revert -m 1"):
         await revert_task(home, board, story.clock, "one", "", story.say)
     resetter = TargetResetter(home, GitMergeRepository(home, story.clock), *await board.read_with_queue())

@@ -93,7 +93,7 @@ async def project(operator, tmp_path, monkeypatch):
     monkeypatch.chdir(top)
     home = Home(top, top / ".git" / "swoosh")
     home.join(Membership((operator.url,), "default"), Key.load(operator.key))
-    async with home.membership().client(home.key()) as client:
+    async with home.membership().open_client(home.key()) as client:
         yield Project(operator, home, Board(client, "default"), monkeypatch)
 
 

@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from cluster.agents.git.command import git
-from cluster.agents.home import Membership, home_of
+from cluster.agents.home import Membership, find_home
 from cluster.cli import main
 from cluster.cli.output import print_table
 from cluster.cli.submitting import submit
@@ -99,7 +99,7 @@ async def test_a_typed_endpoint_gets_nothing_of_the_repository_s_cluster(
     locked: Operator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await git(tmp_path, "init", "--quiet")
-    home = await home_of(tmp_path)
+    home = await find_home(tmp_path)
     (tmp_path / "token").write_text("that of the repository")
     joined = Membership(("http://127.0.0.1:1",), "of-the-repository", token_file=str(tmp_path / "token"))
     home.join(joined, Key.generate())

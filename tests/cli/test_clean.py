@@ -7,11 +7,11 @@ import shutil
 import pytest
 
 from cluster.agents.checks import caches
-from cluster.agents.home import Membership, clone_of
+from cluster.agents.home import Membership, open_cached_clone
 from cluster.agents.local.cleaning import removal
 from cluster.agents.local.cleaning.items import Use
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.names import hold, hold_name
+from cluster.agents.names import try_lock, try_lock_name
 from cluster.agents.workspace import location
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Key
@@ -116,7 +116,7 @@ async def test_the_board_says_what_is_finished(user, operator):
 
 async def test_while_up_runs_without_an_answer_no_task_counts_as_finished(user):
     user.sh(WORK)
-    before, lock = (refs(user), files(user)), hold((await user.home()).lock)
+    before, lock = (refs(user), files(user)), try_lock((await user.home()).up_lock)
     await clean(user.top, "--yes", "--unmerged")
     os.close(lock)
     assert (refs(user), files(user) | {"checks/good.log"}) == before
@@ -134,7 +134,7 @@ async def test_a_task_that_is_taken_up_again_during_the_question_keeps_everythin
 async def test_a_left_workspace_is_saved_and_a_used_one_stays(user):
     left, used, home = await user.open(), await user.open(agent=BOB, task="lexer"), await user.home()
     inside(left, "echo work > new")
-    cache, lock = (await user.workspaces()).root / caches.FOLDER, hold_name(home.folder / "agents", "bob")
+    cache, lock = (await user.workspaces()).root / caches.FOLDER, try_lock_name(home.folder / "agents", "bob")
     (cache / "modules").mkdir(parents=True)
     await clean(user.top, "--yes", "--unmerged")
     assert used.folder.exists() and not left.folder.exists() and not list(cache.parent.glob("_caches*"))
@@ -155,17 +155,19 @@ async def test_of_a_repository_that_is_gone_only_workspaces_need_asking(user):
     workspace, home = await user.open(), await user.home()
     workspace.held.close()
     home.register()
-    home.worktrees.mkdir()
-    assert f"the repository {user.top}" in (await clean("--yes", "--unmerged")).stdout and home.worktrees.exists()
+    home.cache_folder.mkdir()
+    assert f"the repository {user.top}" in (await clean("--yes", "--unmerged")).stdout and home.cache_folder.exists()
     shutil.rmtree(user.top)
     await clean("--yes")
-    assert workspace.folder.exists() and not home.worktrees.exists()
+    assert workspace.folder.exists() and not home.cache_folder.exists()
     await clean("--yes", "--unmerged")
     assert not workspace.folder.exists()
 
 
 async def test_a_clone_goes_once_it_is_long_unused_and_has_nothing_of_its_own(user):
-    clones = {name: (await clone_of(f"{user.folder}/{name}")).top for name in ("old", "recent", "work", "council")}
+    clones = {
+        name: (await open_cached_clone(f"{user.folder}/{name}")).top for name in ("old", "recent", "work", "council")
+    }
     user.sh(f"git push -q {clones['work']} main:refs/swoosh/saved/parser/1")
     user.sh("mkdir -p swoosh/content; echo plan > swoosh/content/a", clones["council"])
     user.sh(f"find {clones['old']} {clones['work']} {clones['council']} -exec touch -t 200001010000 {{}} +")
@@ -176,8 +178,8 @@ async def test_a_clone_goes_once_it_is_long_unused_and_has_nothing_of_its_own(us
 
 
 async def test_a_clone_stays_while_its_merger_has_nothing_to_do(user):
-    home = await clone_of(f"{user.folder}/quiet")
-    async with GitMergeRepository(home, SystemClock()).reserved():
+    home = await open_cached_clone(f"{user.folder}/quiet")
+    async with GitMergeRepository(home, SystemClock()).reserve():
         user.sh(f"find {home.top} -exec touch -t 200001010000 {{}} +")
         await clean("--yes", "--unmerged")
         assert home.top.exists()
@@ -186,7 +188,7 @@ async def test_a_clone_stays_while_its_merger_has_nothing_to_do(user):
 async def test_a_repository_that_has_moved_keeps_its_workspaces_in_use(user):
     workspace, home = await user.open(), await user.home()
     home.register()
-    lock, moved = hold_name(home.folder / "agents", "ada"), user.top.rename(user.folder / "moved")
+    lock, moved = try_lock_name(home.folder / "agents", "ada"), user.top.rename(user.folder / "moved")
     await clean(moved, "--yes", "--unmerged")
     assert workspace.folder.exists()
     os.close(lock)

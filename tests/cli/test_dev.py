@@ -13,7 +13,7 @@ from cluster.agents.connecting import RUNNING_LOCK
 from cluster.agents.home import Home, Membership, config_folder
 from cluster.agents.local import dev_record, node_ports
 from cluster.agents.local.throwaway import remove_abandoned, throwaway_folder
-from cluster.agents.names import hold
+from cluster.agents.names import try_lock
 from cluster.cli import dev_folder, known_clusters
 from cluster.cli.connection import connected
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT
@@ -120,7 +120,7 @@ def test_its_key_is_used_where_its_nodes_are_named(running, key, tmp_path, monke
 
 def test_a_command_of_an_agent_does_not_get_the_users_key(running, tmp_path, monkeypatch):
     (tmp_path / "workspace" / ".git").mkdir(parents=True)
-    Home(tmp_path, tmp_path / "swoosh").extend_to(tmp_path / "workspace", None)
+    Home(tmp_path, tmp_path / "swoosh").configure_workspace(tmp_path / "workspace", None)
     monkeypatch.setenv("SWOOSH_FOLDER", str(tmp_path / "workspace"))
     assert used() == ((DEFAULT_ENDPOINT,), None) and used("--endpoint", DEV[0]) == ((DEV[0],), None)
 
@@ -194,7 +194,7 @@ def test_a_kept_cluster_has_private_keys_and_keeps_its_ports_unless_others_are_n
     assert keys.items() <= contents(folder).items()
     with socket.create_server(("127.0.0.1", second)), pytest.raises(OSError, match="choose another one with --port"):
         port_after_start(None)
-    with open(hold(folder / RUNNING_LOCK)), pytest.raises(OSError, match="another `swoosh dev` is using"):
+    with open(try_lock(folder / RUNNING_LOCK)), pytest.raises(OSError, match="another `swoosh dev` is using"):
         port_after_start(first)
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.home import Home, Membership, home_of
+from cluster.agents.home import Home, Membership, find_home
 from cluster.agents.local import sharing
 from cluster.agents.local.invitation import Invitation
 from cluster.agents.local.membership import Join, join
@@ -72,10 +72,10 @@ async def test_it_clones_makes_a_key_and_reads_without_the_nodes_token(team):
     invitation = await team.invites("--rights", "agents")
     assert "invitation for registrar (24 h left)" in (await team.admin("identity", "list")).stdout
     await joins(invitation)
-    home = await home_of(team.folder / "atlas")
+    home = await find_home(team.folder / "atlas")
     assert home.remote == "origin" and ADMIN.principal in home.trusted_keys()
-    async with home.membership().client(home.key()) as client:
-        agent, name = await home.agent_key("claude-1", client, "atlas")
+    async with home.membership().open_client(home.key()) as client:
+        agent, name = await home.register_agent("claude-1", client, "atlas")
     assert {key: each.name for key, each in team.keys().items()} == {
         home.key().principal: "grace",
         agent.principal: name,
@@ -104,7 +104,7 @@ async def test_what_is_wrong_on_this_machine_leaves_the_invitation_unused(team):
         assert f"is for the cluster {team.desk.cluster_id}" in await refusal(invitation, clone, "--address", elsewhere)
     assert not team.keys()
     await joins(f"{invitation[:70]}\n {invitation[70:]}", clone)
-    assert (await home_of(clone)).remote == "up"
+    assert (await find_home(clone)).remote == "up"
 
 
 async def test_a_pinned_invitation_is_used_only_at_the_server_with_its_key(team):
@@ -120,7 +120,7 @@ async def test_a_pinned_invitation_is_used_only_at_the_server_with_its_key(team)
         assert "has another key" in await refusal(invitation, clone, "--address", f"127.0.0.1:{wrong.port}")
         assert not team.keys()
         await joins(invitation, clone)
-        home = await home_of(clone)
+        home = await find_home(clone)
         assert home.membership().endpoints == (pinned,)
         warnings = []
         await join(home, Join((f"https://localhost:{right.port}",), home.key()), warnings.append)
@@ -140,7 +140,7 @@ async def test_an_interrupted_join_is_finished_by_the_same_command(team, monkeyp
     (registered,) = team.keys()
     for _ in range(2):
         await joins(invitation, clone)
-        assert [(await home_of(clone)).key().principal] == [*team.keys()] == [registered]
+        assert [(await find_home(clone)).key().principal] == [*team.keys()] == [registered]
 
 
 async def test_a_revoked_colleague_needs_a_new_invitation_and_gets_new_keys(team):
@@ -148,12 +148,12 @@ async def test_a_revoked_colleague_needs_a_new_invitation_and_gets_new_keys(team
     assert "was revoked or replaced" in await refusal(replaced, clone)
     assert (await team.admin("identity", "revoke", "grace", "--yes")).exit_code == 0
     assert "was revoked or replaced" in await refusal(revoked, clone)
-    home, earlier = await home_of(clone), Key.generate()
+    home, earlier = await find_home(clone), Key.generate()
     home.join(Membership((team.url,), "atlas"), earlier)
     for _ in range(2):
         await joins(invitation := await team.invites(), clone)
-        async with home.membership().client(home.key()) as client:
-            await home.agent_key("claude-1", client, "atlas")
+        async with home.membership().open_client(home.key()) as client:
+            await home.register_agent("claude-1", client, "atlas")
         assert len(team.keys()) == 2
         assert "has a key already" in (await team.admin("invite", "grace", "--project", "atlas")).stderr
         assert (await team.admin("identity", "revoke", "grace", "--yes")).exit_code == 0
@@ -171,10 +171,10 @@ async def test_only_an_admin_invites_and_only_to_a_project_that_exists(team, mon
 
 
 async def test_an_admin_joins_without_a_token_file(team):
-    home, both = await home_of(team.clone("clone")), Key.generate()
+    home, both = await find_home(team.clone("clone")), Key.generate()
     await team.admin("identity", "add", "pat", both.principal, "--role", "admin,operator")
     await join(home._replace(remote="origin"), Join((team.url,), both, project="atlas"))
-    assert home.membership().token() == token_for(both, team.desk.cluster_id)
+    assert home.membership().read_token() == token_for(both, team.desk.cluster_id)
 
 
 def test_nodes_that_listen_everywhere_are_reached_on_loopback_and_offered_by_name(tmp_path, monkeypatch):

@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from cluster.agents.interfaces import Identity
-from cluster.agents.names import hold_name
+from cluster.agents.interfaces import AgentIdentity
+from cluster.agents.names import try_lock_name
 from swoosh.hashing import digest
 from tests.cli.boards import WORK, home, new_repository, step
 from tests.cli.conftest import key_file
@@ -88,7 +88,7 @@ def inside_attempt(operator, step, home, tmp_path, monkeypatch):
     step("TASK_CLAIMED", by="operator", agent="olga", lease_ms=60_000)
     step("TASK_DONE", by="operator", commit=WORK)
     workspace = new_repository(tmp_path / "workspace")
-    home.extend_to(workspace, Identity("bo", "bo", key_file(tmp_path, "agent")))
+    home.configure_workspace(workspace, AgentIdentity("bo", "bo", key_file(tmp_path, "agent")))
     monkeypatch.chdir(workspace)
     return workspace
 
@@ -172,6 +172,6 @@ async def test_the_list_ends_with_what_needs_the_user(operator, step, home):
 
 
 async def test_stop_names_the_agents_that_it_leaves_running(operator, step, home):
-    os.close(hold_name(home.folder / "agents", "bob"))
-    with os.fdopen(hold_name(home.folder / "agents", "ada")):
+    os.close(try_lock_name(home.folder / "agents", "bob"))
+    with os.fdopen(try_lock_name(home.folder / "agents", "ada")):
         assert "are still running: ada. To stop them" in (await typed("stop")).stderr

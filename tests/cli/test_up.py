@@ -11,13 +11,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.agents.home import Home, Membership, home_of
+from cluster.agents.home import Home, Membership, find_home
 from cluster.agents.local.membership import Join, join
 from cluster.agents.local.monitor import Log, Monitor
 from cluster.agents.local.node_ports import choose_base_port
 from cluster.agents.local.project import check_new_base
 from cluster.agents.local.trial import find_checks
-from cluster.agents.names import hold
+from cluster.agents.names import try_lock
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.reports.report import RunRecord
 from cluster.cli.local_cluster import LocalServer
@@ -36,8 +36,8 @@ async def test_repositories_have_different_ports_also_if_only_one_is_up(
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
     async def home(name: str) -> Home:
-        found = await home_of(Repository(tmp_path / name).path)
-        os.close(hold(found.lock) or 0)  # as `swoosh up` does first
+        found = await find_home(Repository(tmp_path / name).path)
+        os.close(try_lock(found.up_lock) or 0)  # as `swoosh up` does first
         return found
 
     def choose_port(home: Home) -> int:
@@ -74,7 +74,7 @@ async def test_a_board_that_once_does_not_answer_ends_nothing(tmp_path: Path) ->
 
 
 async def test_a_cluster_of_its_own_is_left_only_by_moving_it_away(tmp_path: Path) -> None:
-    home, key = await home_of(Repository(tmp_path / "atlas").path), Key.generate()
+    home, key = await find_home(Repository(tmp_path / "atlas").path), Key.generate()
     home.join(Membership(("http://127.0.0.1:9",), "atlas"), key)
     (home.folder / "cluster").mkdir()
     with pytest.raises(ValueError, match=r"move .*/atlas/.git/swoosh to a safe place, with all tasks"):
@@ -85,7 +85,7 @@ async def test_another_base_gets_no_commits_that_were_made_for_the_old_one(tmp_p
     atlas, rules = Repository(tmp_path / "atlas"), TaskRules("main", TARGET)
     atlas.commit({"readme": "hello"})
     atlas.git("branch", "release")
-    home = await home_of(atlas.path)
+    home = await find_home(atlas.path)
     await check_new_base(home, rules, "release")
     atlas.commit({"half": "a thought"})
     atlas.git("branch", TARGET)
@@ -101,7 +101,7 @@ async def test_the_check_is_found_in_committed_files_only(tmp_path: Path) -> Non
     atlas = Repository(tmp_path / "atlas")
     commit = atlas.commit({"tests/test_parser.py": "", "justfile/readme": "test:\n"})
     (atlas.path / "Makefile").write_text("test:\n")
-    (found,) = await find_checks(await home_of(atlas.path), commit)
+    (found,) = await find_checks(await find_home(atlas.path), commit)
     assert (found.command, found.source) == ("python3 -m pytest", "tests/test_parser.py")
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cluster.agents.home import home_of
-from cluster.agents.interfaces import Identity, SandboxMode
+from cluster.agents.home import find_home
+from cluster.agents.interfaces import AgentIdentity, SandboxMode
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import TARGET
@@ -32,7 +32,7 @@ class Team(Story):
         self.git("config", "user.name", "Pat")
         self.git("config", "user.email", "pat@example.org")
         self.atlas.git("switch", "--quiet", "--detach")
-        self.forge, self.home = GitHubServer(self.clock, self.atlas.path), await home_of(self.mine)
+        self.forge, self.home = GitHubServer(self.clock, self.atlas.path), await find_home(self.mine)
         self.workspaces = Workspaces(self.home, self.clock, SandboxMode.OFF)
         await self.rules(check, target=TARGET)
         sure(await self.board("op").set_delivery(Delivery("github")))
@@ -62,7 +62,9 @@ class Team(Story):
 
     async def attempt(self, name="parser"):
         connection = Connection(self.board("alice").client, PROJECT, self.clock, 600)
-        attempt = await Attempt.claim(Identity("claude", "claude"), connection, GitRepository(self.workspaces), name)
+        attempt = await Attempt.claim(
+            AgentIdentity("claude", "claude"), connection, GitRepository(self.workspaces), name
+        )
         await attempt.open()
         return attempt
 

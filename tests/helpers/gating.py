@@ -3,15 +3,15 @@
 import os
 import subprocess
 
-from cluster.agents.home import home_of
-from cluster.agents.interfaces import Identity, Refusal, SandboxMode, Saved, Submission
+from cluster.agents.home import find_home
+from cluster.agents.interfaces import AgentIdentity, GateRefusal, SandboxMode, SavedWork, Submission
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate import gate
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers.gits import Repository
 
-ADA = Identity("ada", "ada-here")
+ADA = AgentIdentity("ada", "ada-here")
 COMMIT = 'commit() { git add -Af; git commit -q --no-verify --allow-empty -m "$1"; }'
 NO_UNTIDY = "! git diff --cached | grep '^+untidy'"
 
@@ -35,10 +35,10 @@ class Story:
         begin = f"git worktree add -q --detach ../work {self.base}; cd ../work"
         end = "git add -A; git rev-parse HEAD; git write-tree; cd ../atlas; git worktree remove --force ../work"
         head, tree = self.sh(f"{begin}\n{script}\n{end}", self.atlas.path).split()[-2:]
-        return Saved(self.base, head, head, tree, changed=True)
+        return SavedWork(self.base, head, head, tree, changed=True)
 
     async def workspaces(self):
-        return Workspaces(await home_of(self.atlas.path), SystemClock(), SandboxMode.OFF, root=self.folder / "spaces")
+        return Workspaces(await find_home(self.atlas.path), SystemClock(), SandboxMode.OFF, root=self.folder / "spaces")
 
     async def gate(self, work, title="Write the parser", **rules):
         saved = self.work(work) if isinstance(work, str) else work
@@ -51,7 +51,7 @@ class Story:
 
     async def refused(self, work, **more):
         result = await self.gate(work, **more)
-        assert isinstance(result, Refusal), result
+        assert isinstance(result, GateRefusal), result
         return "\n".join(result.reasons)
 
     def subjects(self, submission):

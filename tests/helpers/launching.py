@@ -5,13 +5,15 @@ import json
 import os
 from dataclasses import replace
 
-from cluster.agents.interfaces import Command, Identity, Job
+from cluster.agents.interfaces import AgentIdentity, AgentJob, PreparedCommand
 from cluster.agents.transcripts.files import entries_beside
 from swoosh.state import AttemptRole
 
 
 def job(**changes):
-    usual = Job(AttemptRole.WORK, Identity("ada-1", "ada-1"), "note", "Write a note", "# Write a note\n", "", "note.1")
+    usual = AgentJob(
+        AttemptRole.WORK, AgentIdentity("ada-1", "ada-1"), "note", "Write a note", "# Write a note\n", "", "note.1"
+    )
     return replace(usual, **changes)
 
 
@@ -26,7 +28,7 @@ class Folder:
 
     def command(self, words, *, writable=(), hidden=()):
         self.writable = writable
-        return Command(tuple(words), self.folder, {**os.environ, "PWD": str(self.folder)})
+        return PreparedCommand(tuple(words), self.folder, {**os.environ, "PWD": str(self.folder)})
 
 
 def entries(execution):

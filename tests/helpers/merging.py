@@ -10,7 +10,7 @@ from pathlib import Path
 
 from chaos.workload import steer
 from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
@@ -89,7 +89,7 @@ class Story:
         sure(await self.board("bob").judge(name, commit, "approve"))
 
     async def merger(self, where: Path | None = None, sandbox: SandboxMode = SandboxMode.OFF) -> Merger:
-        home = await home_of(where or self.atlas.path)
+        home = await find_home(where or self.atlas.path)
         return Merger(self.board("pam"), GitMergeRepository(home, self.clock, sandbox), self.clock, self.say)
 
     def clone(self, name: str, how: str = "--bare") -> Path:

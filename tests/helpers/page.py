@@ -51,7 +51,7 @@ class Up:
     def start(self, *words, **variables):
         """Run `swoosh up` with these options, and wait until it is ready. After ``stop`` it can be started again."""
         self._starts += 1
-        port = () if self.home.file.exists() or "--join" in words else ("--port", free_port())
+        port = () if self.home.cluster_file.exists() or "--join" in words else ("--port", free_port())
         log = self.folder / f"up-{self._starts}.log"
         self.program = Program(log, *SWOOSH, "up", *port, *words, cwd=self.top, variables=self.variables | variables)
         self.program.start()
@@ -86,12 +86,12 @@ class Up:
     async def board(self, agent=None):
         """The board, signing as the user or as an agent of this name."""
         membership = self.home.membership()
-        async with membership.client(self.home.key()) as client:
+        async with membership.open_client(self.home.key()) as client:
             if agent is None:
                 yield Board(client, self.project)
                 return
-            key, _ = await self.home.agent_key(agent, client, self.project)
-        async with membership.client(key) as client:
+            key, _ = await self.home.register_agent(agent, client, self.project)
+        async with membership.open_client(key) as client:
             yield Board(client, self.project)
 
     async def add(self, name, title=None, text="", after=()):

@@ -15,7 +15,7 @@ from chaos.simulation.agents.expectations import Expectations, Line, Tip
 from chaos.simulation.agents.truth import Guarantee
 from chaos.workload.merges import take
 from cluster.agents.following.driver import NOT_FOLLOWED
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.problems import Problem
@@ -144,7 +144,7 @@ class RandomHistory:
 
     async def _restart(self) -> None:
         story = self.story
-        self._repository = _Mortal(GitMergeRepository(await home_of(story.atlas.path), story.clock))
+        self._repository = _Mortal(GitMergeRepository(await find_home(story.atlas.path), story.clock))
         self._merger = Merger(story.board("pam"), self._repository, story.clock, lambda text: print("    ", text))
 
     async def _kill(self) -> None:

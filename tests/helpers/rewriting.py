@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.agents.following.rebuild_request import request_rebuild
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.problems import HEADINGS, full_text
 from cluster.agents.policy.merging.target import TARGET
@@ -54,11 +54,11 @@ class Rewriting(Story):
 
     async def untaken(self) -> list[str]:
         board, queue = await self.board().read_with_queue()
-        return [each.task for each in await untaken_work(await home_of(self.atlas.path), board, queue)]
+        return [each.task for each in await untaken_work(await find_home(self.atlas.path), board, queue)]
 
     async def answer(self, choice: str | None, *names: str) -> list[str]:
         """Do as `swoosh target rebuild` does. Returns the tasks that it was about."""
-        repository = GitMergeRepository(await home_of(self.atlas.path), self.clock)
+        repository = GitMergeRepository(await find_home(self.atlas.path), self.clock)
         requested = await request_rebuild(self.board(), repository, choice and RebuildChoice(choice), names)
         return [each.task for each in requested.answered]
 

@@ -10,8 +10,8 @@ from cluster.agents.adapters.plain import Plain
 from cluster.agents.evidence.checker import GitChecker
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.git.branches import Branches
-from cluster.agents.home import home_of
-from cluster.agents.interfaces import Identity, SandboxMode
+from cluster.agents.home import find_home
+from cluster.agents.interfaces import AgentIdentity, SandboxMode
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.agents.runner.pool import Options, Pool
 from cluster.agents.runner.reviewer import Reviewer
@@ -53,7 +53,7 @@ class Story(merging.Story):
     @asynccontextmanager
     async def agent(self, signer, script, *more, kind=Worker, seconds=60, **options):
         """``script`` is for the shell, or else it is a launcher."""
-        home, clock, launcher = await home_of(self.where), _BoardsDate(self.world), script
+        home, clock, launcher = await find_home(self.where), _BoardsDate(self.world), script
         if isinstance(script, str):
             adapter = Plain(("sh", "-c", script, "sh", *more))
             launcher = ProcessLauncher(adapter, home.folder / "logs", SystemClock(), seconds=seconds)
@@ -61,12 +61,12 @@ class Story(merging.Story):
         examiner = Examiner(GitChecker(workspaces, chosen.check_seconds), chosen.evidence)
         reports = (self.said.append, self.statuses.append)
         pool = Pool(launcher, GitRepository(workspaces), chosen, clock, SystemEntropy(), *reports, examiner=examiner)
-        name = names.exactly(home.folder / "agents", signer)
+        name = names.reserve_name(home.folder / "agents", signer)
         client = sdk(self.world, signer, SystemEntropy())
         client.watch = self._watch
         listening = asyncio.ensure_future(pool.shared.listen(client, PROJECT, clock))
         try:
-            yield kind(Identity(signer, signer, lock=name.lock), client, PROJECT, pool)
+            yield kind(AgentIdentity(signer, signer, lock=name.lock), client, PROJECT, pool)
         finally:
             await end_all([listening])
             os.close(name.lock)

@@ -18,5 +18,5 @@ def sides(user, ours, theirs, before="true"):
 
 async def merge(user, *commits):
     repository = await repository_of(user)
-    async with repository.reserved():
+    async with repository.reserve():
         return await repository.merge(*commits, RULES)

@@ -20,7 +20,7 @@ from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.address import address_of
 from cluster.agents.forges.registry import forge_of
 from cluster.agents.git.branches import rework_branch, task_branch
-from cluster.agents.interfaces import Shell
+from cluster.agents.interfaces import ShellAccess
 from cluster.agents.merger import Merger
 from cluster.agents.policy.commits.delivery_trailer import trailer_in
 from cluster.agents.policy.merging.problems import Problem
@@ -222,7 +222,7 @@ class VirtualTeam:
         """As the runner does, for a claimed task. Returns whether the board has taken the submission."""
         board, objects = await self.worker.read(), self.objects
         task, base = board.tasks[name], base or self.branches["main"]
-        self.prompts.append(prompts.work(name, board, None, Shell.ANY).text)
+        self.prompts.append(prompts.work(name, board, None, ShellAccess.ANY).text)
         is_rework = task.pull_request and task.pull_request.state != "merged"
         head = self.branches.get(task_branch(name), base) if is_rework else base
         commits = [objects.commits[each] for each in objects.history(head) - objects.history(base)]

@@ -8,15 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.home import Home, home_of
-from cluster.agents.interfaces import Identity, SandboxMode, Saved
+from cluster.agents.home import Home, find_home
+from cluster.agents.interfaces import AgentIdentity, SandboxMode, SavedWork
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.workspace import GitWorkspace
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 
-ADA, BOB = Identity("ada", "ada"), Identity("bob", "bob")
+ADA, BOB = AgentIdentity("ada", "ada"), AgentIdentity("bob", "bob")
 RULES = TaskRules(base="main", target="swoosh/merged")
 COMMIT = "git add -A; git commit -qm"
 _FAILS = 'fails() { ! "$@"; }; '
@@ -43,7 +43,7 @@ class User:
         return _checked(_run(("sh", "-ec", script), folder or self.top, None))
 
     async def home(self) -> Home:
-        return await home_of(self.top)
+        return await find_home(self.top)
 
     async def workspaces(self, sandbox: SandboxMode = SandboxMode.OFF, root: Path | None = None) -> Workspaces:
         return Workspaces(await self.home(), SystemClock(), sandbox, root=root)
@@ -52,14 +52,19 @@ class User:
         return GitRepository(await self.workspaces(sandbox, root))
 
     async def open(
-        self, sandbox: SandboxMode = SandboxMode.OFF, *, setup: str = "", agent: Identity = ADA, task: str = "parser"
+        self,
+        sandbox: SandboxMode = SandboxMode.OFF,
+        *,
+        setup: str = "",
+        agent: AgentIdentity = ADA,
+        task: str = "parser",
     ) -> GitWorkspace:
         """The workspace of the next attempt."""
         self._attempts += 1
         rules = TaskRules(base=RULES.base, target=RULES.target, setup=setup)
         return await (await self.repository(sandbox)).open(agent, task, self._attempts, rules)
 
-    async def attempt(self, script: str, *, owner: bool = True, setup: str = "") -> Saved:
+    async def attempt(self, script: str, *, owner: bool = True, setup: str = "") -> SavedWork:
         """Run a script in a new workspace, then save, publish and remove that."""
         workspace = await self.open(setup=setup)
         inside(workspace, script)
@@ -71,7 +76,7 @@ class User:
     def files(self, tree: str) -> list[str]:
         return self.sh(f"git ls-tree -r --name-only {tree}").splitlines()
 
-    def changed(self, saved: Saved) -> list[str]:
+    def changed(self, saved: SavedWork) -> list[str]:
         return self.sh(f"git diff --name-only {saved.base} {saved.tree}").splitlines()
 
     def branches(self) -> dict[str, str]:
@@ -82,7 +87,7 @@ class User:
 def attempt_to(workspace: GitWorkspace, script: str, *writable: Path) -> subprocess.CompletedProcess[str]:
     """Run a script as the agent's command. It may fail."""
     command = workspace.command(("sh", "-ec", _FAILS + script), writable=writable)
-    return _run(command.words, command.folder, dict(command.environment))
+    return _run(command.arguments, command.folder, dict(command.environment))
 
 
 def inside(workspace: GitWorkspace, script: str, *writable: Path) -> str:

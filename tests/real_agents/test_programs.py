@@ -10,7 +10,7 @@ import pytest
 
 from cluster.agents.adapters.plain import Plain
 from cluster.agents.adapters.registry import adapter_for
-from cluster.agents.interfaces import Shell
+from cluster.agents.interfaces import ShellAccess
 from cluster.agents.mcp.install import changes
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.runtime.clock import SystemClock
@@ -115,7 +115,7 @@ async def test_flags_of_the_user_choose_the_model_and_allow_more(name, model, wo
     model.decide = lambda _: Script([runs(name, "python3 -c \"open('other', 'w')\"")])
     adapter = adapter_for(f"{name} {flags} {wanted}")
     run, execution = await launch(adapter, workspace, check="sh check.sh")
-    assert run.exit.succeeded and adapter.shell(Shell.CHECK) is Shell.ANY
+    assert run.exit.succeeded and adapter.shell(ShellAccess.CHECK) is ShellAccess.ANY
     assert (workspace.folder / "other").exists(), model.answers
     assert wanted.rpartition("/")[2] in json.loads(model.requests[-1]).get("model", execution.transcript.read_text())
 

@@ -5,7 +5,7 @@ from contextlib import AsyncExitStack
 import pytest
 
 from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.home import Membership, home_of
+from cluster.agents.home import Membership, find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.revert.reverter import Reverter
@@ -30,13 +30,13 @@ async def story(tmp_path, monkeypatch):
         keys = {signer: Key.load(key_file(tmp_path, name)) for signer, name in SIGNERS.items()}
         clients = {signer: await stack.enter_async_context(Client([url], key=key)) for signer, key in keys.items()}
         made.board = lambda signer="op": MergerBoard(clients[signer], "default", made.clock)
-        (await home_of(made.atlas.path)).join(Membership((url,), "default"), keys["op"])
+        (await find_home(made.atlas.path)).join(Membership((url,), "default"), keys["op"])
         await made.rules("true")
         yield made
 
 
 async def revert(story, name, *, board=None, where=None):
-    home, board = await home_of(where or story.atlas.path), board or story.board()
+    home, board = await find_home(where or story.atlas.path), board or story.board()
     workspaces = Workspaces(home, story.clock, SandboxMode.OFF)
     reverter = Reverter(board, board.client.principal, GitMergeRepository(home, story.clock), workspaces)
     return await reverter.revert(name, "it is slow", story.said.append)

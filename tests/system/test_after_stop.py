@@ -8,7 +8,7 @@ import pytest
 from chaos.live import free_port
 from cluster.agents.connecting import is_stopped
 from cluster.agents.home import Home
-from cluster.agents.names import is_held
+from cluster.agents.names import is_locked
 from cluster.chaos.programs import answers, free_ports
 from tests.helpers.gits import Repository
 from tests.helpers.machines import machine, until
@@ -32,7 +32,7 @@ def home(top):
 
 
 def runs_nodes(top):
-    return is_held(home(top).temporary_lock) or not is_stopped(home(top))
+    return is_locked(home(top).temporary_lock) or not is_stopped(home(top))
 
 
 def tasks(ada, top=None):

@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from chaos.live import free_port, swoosh
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.local.membership import Join, join
 from cluster.agents.policy.merging.target import TARGET
 from cluster.cli import main
@@ -117,14 +117,14 @@ async def test_a_helper_merges_with_keys_that_admins_have_certified(found: Found
         return done.stdout
 
     async with cluster.client("operator") as operator, cluster.client("admin") as admin:
-        await join(await home_of(atlas.path), Join(tuple(cluster.endpoints), cluster.key("operator")))
+        await join(await find_home(atlas.path), Join(tuple(cluster.endpoints), cluster.key("operator")))
         board = Board(operator, "atlas")
         sure(await board.configure(TaskRules("main", check="true")))
         identity(cluster.keys / "admin.pem", "add", "second", keys["second"].principal, "--role", "admin")
         strict = {"name": "evidence_grammar", "value": "rust"}
         sure(await admin.propose("SETTING_SET", project=CLUSTER, inputs=strict, on_stale="resubmit"))
         identity(tmp_path / "second.pem", "add", "helper", keys["helper"].principal, "--role", "proposer:execution")
-        ada, _ = await (await home_of(atlas.path)).agent_key("ada", admin, "atlas")
+        ada, _ = await (await find_home(atlas.path)).register_agent("ada", admin, "atlas")
         helper = start("helper", "--key", tmp_path / "helper.pem", *cluster.addressed())
 
         async def merge(task: str) -> None:

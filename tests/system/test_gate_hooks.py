@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from cluster.agents.interfaces import Refusal, SetupFailed, Submission
+from cluster.agents.interfaces import GateRefusal, SetupFailed, Submission
 from cluster.agents.policy.submissions.gate_rules import LARGE_BYTES
 from cluster.agents.workspace import gate_hooks
 from cluster.agents.workspace.repository import GitRepository
@@ -114,8 +114,8 @@ async def attempt(story, script):
 
 async def test_a_hook_sees_resumed_work_and_what_it_refused_stays_out_of_the_history(story):
     story.atlas.hook(NO_UNTIDY)
-    assert isinstance(await attempt(story, "echo untidy > notes; echo 1 > one"), Refusal)
-    assert isinstance(await attempt(story, "echo 2 > two"), Refusal)
+    assert isinstance(await attempt(story, "echo untidy > notes; echo 1 > one"), GateRefusal)
+    assert isinstance(await attempt(story, "echo 2 > two"), GateRefusal)
     result = await attempt(story, "rm notes")
     assert story.atlas.git("log", "--format=", "--name-only", f"main..{result.commit}").split() == ["one", "two"]
 

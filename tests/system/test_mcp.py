@@ -20,7 +20,7 @@ import pytest
 from mcp import Client, StdioServerParameters
 
 from chaos.live import Program, free_port
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.mcp import http as mcp_http
 from cluster.runtime.clock import SystemClock
 from swoosh import client as sdk
@@ -54,7 +54,7 @@ class Atlas:
 
     @asynccontextmanager
     async def _board(self) -> AsyncIterator[sdk.Board]:
-        home = await home_of(self.path)
+        home = await find_home(self.path)
         async with sdk.Client(home.membership().endpoints, key=home.key()) as client:
             yield sdk.Board(client, home.membership().project)
 

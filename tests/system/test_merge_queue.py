@@ -54,8 +54,8 @@ async def test_a_new_merger_goes_on_with_a_bisection(story):
         await story.work(name[0], {name: "text"})
     while "ACCEPTED" in (await story.states()).values():
         merger = await story.merger()
-        await merger._find_role()
-        await merger._pass()
+        await merger._update_role()
+        await merger._run_pass()
     assert (story.merges(), (await story.states())["c"]) == (["a", "b", "d"], "OPEN")
     batches = [(each.tasks, each.passed) for each in (await story.queue()).checks if each.purpose == "batch"]
     assert batches == [(4, False), (2, True), (1, False), (1, False), (1, True)]

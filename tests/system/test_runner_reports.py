@@ -11,7 +11,7 @@ import pytest
 
 from chaos.bench.evidence_replay import Replay
 from cluster.agents.evidence.reporting import BYTES_MAX
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.submissions.findings import passing_before_and_after
 from cluster.agents.workspace.factory import Workspaces
@@ -80,7 +80,7 @@ SUITES = {
 async def replay_in(atlas, check):
     root = atlas.path.with_name("work spaces")
     return Replay(
-        Workspaces(await home_of(atlas.path), SystemClock(), SandboxMode.OFF, root=root), TaskRules(check=check)
+        Workspaces(await find_home(atlas.path), SystemClock(), SandboxMode.OFF, root=root), TaskRules(check=check)
     )
 
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.tasks.revert import source_for
@@ -28,7 +28,7 @@ async def story(tmp_path, monkeypatch):
 
 
 async def planned(story, revision=None, *, drop=False, where=None):
-    home = await home_of(where or story.atlas.path)
+    home = await find_home(where or story.atlas.path)
     resetter = TargetResetter(home, GitMergeRepository(home, story.clock), *await story.board().read_with_queue())
     return resetter, await resetter.plan(revision, drop=drop)
 

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from chaos.live import Program, free_base_port, free_port, swoosh
-from cluster.agents.home import Membership, home_of
+from cluster.agents.home import Membership, find_home
 from cluster.cli.init import Plan, create
 from cluster.cli.local_cluster import PEOPLE, LocalServer
 from cluster.config import packaged_chart
@@ -188,7 +188,7 @@ def test_its_node_takes_no_unsigned_proposal(top: Path, start: Start) -> None:
         "window_id": "",
         "evidence": [],
         "idem_key": "unsigned",
-        "signer": asyncio.run(home_of(top)).key().principal,
+        "signer": asyncio.run(find_home(top)).key().principal,
     }
     headers = {"Content-Type": "application/json"}
     request = urllib.request.Request(f"http://127.0.0.1:{port}/transition", json.dumps(proposal).encode(), headers)
@@ -231,7 +231,7 @@ def test_an_earlier_cluster_takes_up_the_new_statechart(
     base, folder = free_base_port(1), top / ".git" / "swoosh" / "cluster"
     create(folder, Plan(1, base_port=base, people=PEOPLE), SystemClock(), SystemEntropy())
     key = Key.load(folder / "keys" / "person.pem")
-    asyncio.run(home_of(top)).join(Membership((f"http://127.0.0.1:{base + 1}",), "atlas"), key)
+    asyncio.run(find_home(top)).join(Membership((f"http://127.0.0.1:{base + 1}",), "atlas"), key)
     up("--tasks", "PLAN.md")
     assert tasks(top) == {"parser": "OPEN", "docs": "OPEN"}
 

@@ -8,7 +8,7 @@ from chaos.simulation.agents.repository import FakeRepository
 from chaos.simulation.agents.truth import Life, OwnCheck, ProgramRun, World
 from cluster.agents.evidence.policy.diff import Combination
 from cluster.agents.evidence.policy.results import RunResult
-from cluster.agents.interfaces import RemoteAway, RepositoryError
+from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.runtime.clock import Clock
 from swoosh.state import RunOutcome, TaskRules
 
@@ -27,7 +27,7 @@ class FakeChecker:
     async def conflicts(self, base: str, commit: str, rules: TaskRules) -> tuple[str, ...]:
         await self._repository.pause()
         if self._clone.is_remote_away:
-            raise RemoteAway("the remote does not answer")
+            raise RemoteUnavailable("the remote does not answer")
         if has_dependencies(self._objects, base):
             return ()
         conflicts = self._objects.apply(self._clone.tip(rules), commit)[1]

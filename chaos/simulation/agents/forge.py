@@ -23,7 +23,7 @@ from cluster.agents.forges.policy.items import (
     Review,
     Reviews,
 )
-from cluster.agents.interfaces import RemoteAway
+from cluster.agents.interfaces import RemoteUnavailable
 from swoosh.state import ForgeKind, PullState
 
 BOT, MAINTAINER = "bot", "maintainer"
@@ -136,9 +136,9 @@ class FakeForge:
         try:
             async with self._process_call(name):
                 if self._site.is_away:
-                    raise RemoteAway("it does not answer")
+                    raise RemoteUnavailable("it does not answer")
                 yield
-        except RemoteAway as error:
+        except RemoteUnavailable as error:
             raise ForgeUnusable(f"the forge cannot be reached: {error}", 2.0) from None
 
     def _request(self, number: int) -> Request:

@@ -13,8 +13,8 @@ from chaos.simulation.agents.git import Tree, changed_paths, merged_files
 from chaos.simulation.agents.pull_commits import FakePullCommits
 from chaos.simulation.agents.repository import Clone
 from cluster.agents.checks.result import CheckResult
-from cluster.agents.interfaces import RemoteAway, RepositoryError
-from cluster.agents.merging.interfaces import Conflict, Merged
+from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
+from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
 from cluster.agents.policy.commits.model import Change, Commit, Committer, FileEdit
 from cluster.agents.receipts.change_format import Sign
 from swoosh.hashing import digest_hex
@@ -46,7 +46,7 @@ class FakeMergeRepository:
         self.pull_commits = FakePullCommits(clone, call, PERSON)
 
     @property
-    def place(self) -> str:
+    def location(self) -> str:
         return "origin" if self.is_remote else "the user's checkout"
 
     @property
@@ -58,7 +58,7 @@ class FakeMergeRepository:
         return f"{self._clone.number:08x}"
 
     @asynccontextmanager
-    async def reserved(self) -> AsyncIterator[bool]:
+    async def reserve(self) -> AsyncIterator[bool]:
         if self._clone.merger is not None:
             yield False
             return
@@ -79,14 +79,14 @@ class FakeMergeRepository:
         async with self._call("tips"):
             return self._fetch(*branches)
 
-    async def main(self) -> str:
+    async def default_branch(self) -> str:
         async with self._call("main"):
             self._reach_branches()
             return self._clone.checked_out if self._clone.is_local else "main"
 
-    async def checked_out(self, branch: str) -> str:
+    async def find_checkout(self, branch: str) -> str:
         async with self._call("checked_out"):
-            return self.place if self._is_checked_out(branch) else ""
+            return self.location if self._is_checked_out(branch) else ""
 
     async def move(self, branch: str, commit: str, old: str) -> bool:
         async with self._call("move"):
@@ -101,12 +101,12 @@ class FakeMergeRepository:
                 self._on_move(branch, old, commit)
             return self._clone.branches.get(branch, "") == commit
 
-    async def pin(self, commit: str) -> None:
+    async def pin_target(self, commit: str) -> None:
         async with self._call("pin"):
             self._require(commit)
             self._clone.keep(commit)
 
-    async def forget(self, tasks: Sequence[str], tip: str) -> None:
+    async def delete_merged_branches(self, tasks: Sequence[str], tip: str) -> None:
         async with self._call("forget"):
             if self._is_away():
                 return
@@ -122,14 +122,14 @@ class FakeMergeRepository:
             history = self._objects.history
             return history(*self._clone.reflogs.get(branch, ())) - history(self._clone.branches[branch])
 
-    async def refs_with(self, commits: Sequence[str]) -> list[str]:
+    async def list_refs_containing(self, commits: Sequence[str]) -> list[str]:
         async with self._call("refs_with"):
             ours = {name: tip for name, tip in self._clone.branches.items() if name.startswith("swoosh/")}
             return [name for name, tip in ours.items() if not self._objects.history(tip).isdisjoint(commits)]
 
     # --- commits ------------------------------------------------------------------------------------------------------
 
-    async def has(self, commit: str, branch: str = "") -> bool:
+    async def fetch_if_missing(self, commit: str, branch: str = "") -> bool:
         async with self._call("has"):
             if not self._has(commit):
                 self._fetch(branch)
@@ -141,26 +141,26 @@ class FakeMergeRepository:
         async with self._call("contains"):
             return self._has(tip) and self._objects.contains(tip, commit)
 
-    async def lacking(self, tip: str, commits: Collection[str]) -> set[str]:
+    async def find_missing_from(self, tip: str, commits: Collection[str]) -> set[str]:
         async with self._call("lacking"):
             self._require(tip)
             return set(filter(self._has, commits)) - self._objects.history(tip)
 
-    async def shared_beyond(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
+    async def find_merge_bases_outside(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
         async with self._call("shared_beyond"):
             self._require(commit, *others, *tips)
             history = self._objects.history
             return self._objects.newest((history(commit) & history(*others)) - history(*tips))
 
-    async def commits(self, names: Sequence[str]) -> list[Commit]:
+    async def read_commits(self, names: Sequence[str]) -> list[Commit]:
         async with self._call("commits"):
             return [self._described(name) for name in names if self._has(name)]
 
-    async def edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
+    async def read_edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
         async with self._call("edits"):
             return {each: self._edits(each) for each in changes}
 
-    async def change_id(self, change: Change) -> str:
+    async def compute_change_id(self, change: Change) -> str:
         async with self._call("change_id"):
             return digest_hex("change", repr(sorted(self._edits(change))).encode())
 
@@ -190,37 +190,39 @@ class FakeMergeRepository:
             found = [name for name in names if name not in excluded and (not paths or self._changes(name, paths))]
             return [self._described(name) for name in found[-most:]]
 
-    async def merge(self, onto: str, commit: str, rules: TaskRules) -> Merged | Conflict:
+    async def merge(self, onto: str, commit: str, rules: TaskRules) -> TrialMerge | MergeConflict:
         async with self._call("merge"):
             self._require(onto, commit)
             self._require_space()
             objects = self._objects
             if objects.contains(onto, commit):
-                return Merged(onto, objects.commits[onto].tree)
+                return TrialMerge(onto, objects.commits[onto].tree)
             if not objects.merge_bases(onto, commit):
-                return Conflict(())
+                return MergeConflict(())
             files, conflicts = objects.merge(onto, commit)
             if conflicts:
-                return Conflict(conflicts)
+                return MergeConflict(conflicts)
             merged = self._store(objects.commit(files, [onto, commit], MERGER, "Trial merge", dated=True))
-            return Merged(merged, objects.commits[merged].tree)
+            return TrialMerge(merged, objects.commits[merged].tree)
 
-    async def apply(self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True) -> Merged | Conflict:
+    async def apply(
+        self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True
+    ) -> TrialMerge | MergeConflict:
         async with self._call("apply"):
             self._require(onto)
             self._require_space()
             before, after = self._sides(change)
             files, conflicts = merged_files(before, self._objects.files(onto), after, by_entry=True)
             if conflicts:
-                return Conflict(conflicts)
+                return MergeConflict(conflicts)
             applied = self._store(self._objects.commit(files, [onto], MERGER, "Trial merge", dated=True))
             self._objects.originals[applied] = change.after
-            return Merged(applied, self._objects.commits[applied].tree)
+            return TrialMerge(applied, self._objects.commits[applied].tree)
 
     async def store_receipts(self, merges: Sequence[str], sign: Sign) -> None:
         self._require(*merges)
 
-    async def copy(self, original: str, tree: str, parent: str, message: str) -> str:
+    async def copy_commit(self, original: str, tree: str, parent: str, message: str) -> str:
         async with self._call("copy"):
             self._require(original, parent)
             self._require_space()
@@ -256,7 +258,7 @@ class FakeMergeRepository:
 
     def _reach_branches(self) -> None:
         if self._is_away():
-            raise RemoteAway("the remote does not answer")
+            raise RemoteUnavailable("the remote does not answer")
 
     def _fetch(self, *branches: str) -> dict[str, str]:
         self._reach_branches()

@@ -14,7 +14,7 @@ from chaos.simulation.agents.processes import Process, Terminal
 from chaos.simulation.agents.truth import PROJECT, CheckRun
 from cluster.agents.checks.result import CheckResult, CheckStatus
 from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.interfaces import RemoteAway
+from cluster.agents.interfaces import RemoteUnavailable
 from cluster.agents.merger import Merger
 from swoosh.hashing import digest
 from swoosh.state import TaskRules
@@ -68,7 +68,7 @@ class MergerProcess(Process):
         await self._call(0.0)
         if self.loses_answer and name != "forget":  # which ignores errors
             self.loses_answer = False
-            raise RemoteAway("the connection was reset")
+            raise RemoteUnavailable("the connection was reset")
 
     def _on_move(self, branch: str, old: str, new: str) -> None:
         self._world.note(self.terminal.name, f"moves the target from {old[:8] or 'nothing'} to {new[:8]}")

@@ -17,7 +17,7 @@ from chaos.simulation.agents.pushes import ScanningRepository
 from chaos.simulation.agents.truth import PROJECT, Telling
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
-from cluster.agents.interfaces import Identity, Job
+from cluster.agents.interfaces import AgentIdentity, AgentJob
 from cluster.agents.runner.pool import Agent, Options, Pool
 from cluster.agents.runner.presence import announced
 from cluster.agents.runner.reviewer import Reviewer
@@ -96,7 +96,7 @@ class PoolProcess(Process):
         options = Options(terminal.lease, labels=terminal.labels, evidence=terminal.evidence)
         examiner = Examiner(FakeChecker(self._world, repository, self.clock, self._name, self.life), options.evidence)
         pool = Pool(launcher, repository, options, self.clock, entropy, say, reserve=self._reserve, examiner=examiner)
-        identities = [Identity(name, name, Path(name), kind=terminal.kind) for name in terminal.agents]
+        identities = [AgentIdentity(name, name, Path(name), kind=terminal.kind) for name in terminal.agents]
         kind = Reviewer if terminal.role is AttemptRole.REVIEW else Worker
         agents = [kind(each, self._client(each.name), PROJECT, pool) for each in identities]
         for sentence in await repository.recover(identities):
@@ -125,7 +125,7 @@ class PoolProcess(Process):
         finally:
             taken.remove((task, self.life))
 
-    def _approve_later(self, job: Job) -> None:
+    def _approve_later(self, job: AgentJob) -> None:
         """Approve each submission for the job's task at once, with the key that `swoosh` has in the workspace."""
         assert job.agent.key_file is not None
         board, seen = Board(self._client(job.agent.key_file.name, job.log_name), PROJECT), set[str]()

@@ -27,7 +27,7 @@ from chaos.simulation.agents.truth import (
     Trait,
     World,
 )
-from cluster.agents.interfaces import Job, Shell, Workspace
+from cluster.agents.interfaces import AgentJob, ShellAccess, Workspace
 from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
 from cluster.runtime.clock import Clock
 from swoosh.hashing import digest
@@ -88,13 +88,13 @@ class ScriptedLauncher:
     account: Account
     clock: Clock
     crash: Callable[[], None]
-    approve_later: Callable[[Job], None]
+    approve_later: Callable[[AgentJob], None]
     name: str = "script"
 
-    def shell(self, check: str, *, is_untrusted: bool) -> Shell:
-        return Shell.ANY if self.life.has_adapter else Shell.UNKNOWN
+    def shell(self, check: str, *, is_untrusted: bool) -> ShellAccess:
+        return ShellAccess.ANY if self.life.has_adapter else ShellAccess.UNKNOWN
 
-    def prepare(self, job: Job, workspace: Workspace) -> Program:
+    def prepare(self, job: AgentJob, workspace: Workspace) -> Program:
         assert isinstance(workspace, FakeWorkspace)
         return (Planner if job.plan_file else Program)(self, job, workspace)
 
@@ -104,7 +104,7 @@ class Program:
 
     activity = "edits a file"
 
-    def __init__(self, launcher: ScriptedLauncher, job: Job, workspace: FakeWorkspace) -> None:
+    def __init__(self, launcher: ScriptedLauncher, job: AgentJob, workspace: FakeWorkspace) -> None:
         self._launcher, self._job, self._workspace = launcher, job, workspace
         self._world, self._clock, self._account = launcher.world, launcher.clock, launcher.account
         self._nature = self._world.natures[job.task]
@@ -309,7 +309,7 @@ class Program:
 class Planner(Program):
     """A run for a goal. Different goals like to propose the same id."""
 
-    def __init__(self, launcher: ScriptedLauncher, job: Job, workspace: FakeWorkspace) -> None:
+    def __init__(self, launcher: ScriptedLauncher, job: AgentJob, workspace: FakeWorkspace) -> None:
         super().__init__(launcher, job, workspace)
         workspace.number = int(job.log_name.rpartition(".")[2])
 

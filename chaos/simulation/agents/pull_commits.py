@@ -1,4 +1,4 @@
-"""``PullCommits`` in memory. No hook runs, and a receipt is only the list of the changes that were signed."""
+"""``PullRequestCommits`` in memory. No hook runs, and a receipt is only the list of the changes that were signed."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from contextlib import AbstractAsyncContextManager
 
 from chaos.simulation.agents.repository import Clone
 from cluster.agents.git.user_commits import SigningFailed
-from cluster.agents.interfaces import RemoteAway, RepositoryError
+from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.policy.commits.model import Change, SigningSettings
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import Identity
@@ -26,7 +26,9 @@ class FakePullCommits:
     async def signing_settings(self) -> SigningSettings:
         return self.settings
 
-    async def accepted_message(self, task: str, base: str, rules: TaskRules, messages: Sequence[str]) -> str | None:
+    async def choose_accepted_message(
+        self, task: str, base: str, rules: TaskRules, messages: Sequence[str]
+    ) -> str | None:
         return messages[0]
 
     async def write(self, tree: str, parent: str, message: str, *, sign: bool, author_of: str | None = None) -> str:
@@ -46,7 +48,7 @@ class FakePullCommits:
     async def keep_submission(self, task: str, commit: str) -> None:
         async with self._call("keep_submission"):
             if self._clone.is_remote_away:
-                raise RemoteAway("the remote does not answer")
+                raise RemoteUnavailable("the remote does not answer")
             self._clone.keep(commit)
 
     async def store_receipt(self, merge: str, changes: Sequence[Change], sign: Sign) -> None:

@@ -10,7 +10,15 @@ from chaos.simulation.agents.git import Link, Objects, Refs, Tree, merged_files
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.repository import FakeRepository, FakeWorkspace
 from cluster.agents.git.branches import kept_branch, rework_branch, task_branch
-from cluster.agents.interfaces import DependenciesUnfit, ForgeHistory, Identity, Refusal, Resumed, Saved, Submission
+from cluster.agents.interfaces import (
+    AgentIdentity,
+    ForgeHistory,
+    GateRefusal,
+    ResumedWork,
+    SavedWork,
+    Submission,
+    UnusableDependencies,
+)
 from cluster.agents.policy.commits.delivery_trailer import trailer_in
 from cluster.agents.policy.tasks.unmerged_dependencies import START_TRAILER, Delivered, start_message
 from swoosh.state import TaskRules
@@ -21,7 +29,7 @@ class FakeForgeRepository(FakeRepository):
 
     async def open(
         self,
-        agent: Identity,
+        agent: AgentIdentity,
         task: str,
         number: int,
         rules: TaskRules,
@@ -40,16 +48,16 @@ class FakeForgeRepository(FakeRepository):
 
     async def gate(
         self,
-        agent: Identity,
+        agent: AgentIdentity,
         task: str,
-        saved: Saved,
+        saved: SavedWork,
         title: str,
         rules: TaskRules,
         pushed: str | None = None,
         body: str = "",
-    ) -> Submission | Refusal:
+    ) -> Submission | GateRefusal:
         result = await super().gate(agent, task, saved, title, rules, pushed, body)
-        if pushed is None or isinstance(result, Refusal):
+        if pushed is None or isinstance(result, GateRefusal):
             return result
         made, files = self._objects.commits[result.commit], self._objects.files(result.commit)
         commit = self._objects.commit(files, [*made.parents, pushed], made.author, made.message, dated=True)
@@ -58,7 +66,7 @@ class FakeForgeRepository(FakeRepository):
     async def publish(
         self,
         task: str,
-        saved: Saved,
+        saved: SavedWork,
         submission: Submission | None,
         *,
         owner: bool,
@@ -83,7 +91,7 @@ class Earlier(NamedTuple):
     """The files with which a workspace begins, and where they come from."""
 
     files: dict[str, str | Link]
-    resumed: Resumed | None
+    resumed: ResumedWork | None
 
 
 def with_dependencies(objects: Objects, base: str, work: Sequence[Delivered]) -> str:
@@ -93,7 +101,7 @@ def with_dependencies(objects: Objects, base: str, work: Sequence[Delivered]) ->
         before = each.base or objects.base_of(each.head)
         files, conflicts = merged_files(objects.files(before), files, objects.files(each.head), by_entry=True)
         if conflicts:
-            raise DependenciesUnfit(f"the unmerged work on {each.task} conflicts in {', '.join(conflicts)}")
+            raise UnusableDependencies(f"the unmerged work on {each.task} conflicts in {', '.join(conflicts)}")
     return base if files == objects.files(base) else objects.commit(files, [base], "swoosh", start_message(work))
 
 
@@ -118,7 +126,7 @@ def earlier_work(objects: Objects, task: str, own: Refs, base: str, delivered: s
         files, more = merged_files(objects.files(since), files, objects.files(pushed))
         conflicts = tuple(sorted({*conflicts, *more}))
     others = tuple(name for name, tip in own.items() if tip != head and not objects.contains(newest, tip))
-    return Earlier(files, Resumed(newest, conflicts, others, pushed))
+    return Earlier(files, ResumedWork(newest, conflicts, others, pushed))
 
 
 def _start(objects: Objects, task: str, work: str, base: str) -> Tree:

@@ -14,8 +14,8 @@ from chaos.simulation.agents.git import lines
 from chaos.simulation.agents.repository import FakeRepository, FakeWorkspace
 from chaos.simulation.agents.truth import SECRET, Guarantee, World
 from chaos.simulation.mutants import wrap
-from cluster.agents.git.remote import AccessRefused, NotPushed, Withheld
-from cluster.agents.interfaces import Identity, RepositoryError, Resumed, Saved, Submission
+from cluster.agents.git.remote import AccessRefused, NotPushed, PushWithheld
+from cluster.agents.interfaces import AgentIdentity, RepositoryError, ResumedWork, SavedWork, Submission
 from cluster.agents.policy.submissions.pushes import Scan
 from cluster.agents.runner.attempt import Attempt
 from swoosh.client.tasks import Seen
@@ -32,15 +32,15 @@ class ScanningRepository(FakeRepository):
         super().__init__(*parts)
         self._world = world
 
-    async def open(self, agent: Identity, task: str, number: int, *more: Any, **named: Any) -> FakeWorkspace:
+    async def open(self, agent: AgentIdentity, task: str, number: int, *more: Any, **named: Any) -> FakeWorkspace:
         workspace, left = await super().open(agent, task, number, *more, **named), self.clone.refs.get(_unpushed(task))
         if left is None or (workspace.resumed and not self._objects.contains(left, workspace.resumed.commit)):
             return workspace
         self.clone.workspaces.remove(workspace)
         files, conflicts = self._objects.apply(workspace.base, left)
-        return FakeWorkspace(self, agent, task, workspace.base, files, Resumed(left, conflicts), number)
+        return FakeWorkspace(self, agent, task, workspace.base, files, ResumedWork(left, conflicts), number)
 
-    async def publish(self, task: str, saved: Saved, submission: Submission | None, **how: Any) -> str | None:
+    async def publish(self, task: str, saved: SavedWork, submission: Submission | None, **how: Any) -> str | None:
         await self._reach_branches()
         try:
             self._check(*saved.strays, submission.commit if submission else saved.snapshot)
@@ -53,7 +53,7 @@ class ScanningRepository(FakeRepository):
         await self.pause()
         return branch
 
-    def _publish(self, task: str, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
+    def _publish(self, task: str, saved: SavedWork, submission: Submission | None, *, owner: bool) -> str | None:
         """For the work of other workspaces, which stays on its ref if it is not pushed."""
         with suppress(NotPushed):
             self._check(*saved.strays, saved.snapshot)
@@ -75,7 +75,7 @@ class ScanningRepository(FakeRepository):
 
     def _check(self, *commits: str) -> None:
         if found := _with_secret(self._world, commits) - _with_secret(self._world, list(self.clone.branches.values())):
-            raise Withheld("nothing was pushed", [f"it adds what looks like a secret to {min(found)}"])
+            raise PushWithheld("nothing was pushed", [f"it adds what looks like a secret to {min(found)}"])
         if self._world.now < self._world.refuses_pushes_until:
             raise AccessRefused(REFUSAL, REFUSAL)
 
@@ -134,7 +134,7 @@ def redo_refused_work() -> None:
     """A refused push ends the attempt, as any error of the repository does."""
 
     def make(original: Any) -> Any:
-        async def publish(self: Attempt, saved: Saved, submission: Submission | None = None) -> str | None:
+        async def publish(self: Attempt, saved: SavedWork, submission: Submission | None = None) -> str | None:
             branch: str | None = await original(self, saved, submission)
             if submission and REFUSAL in (self.why_not_pushed or ""):
                 raise RepositoryError(REFUSAL)

@@ -13,17 +13,17 @@ from pathlib import Path
 
 from chaos.simulation.agents.git import Link, Objects, Refs, Tree, added_lines, changed_paths
 from cluster.agents.interfaces import (
-    Change,
-    Command,
+    AgentIdentity,
     ForgeHistory,
-    Identity,
-    Refusal,
-    RemoteAway,
+    GateRefusal,
+    PreparedCommand,
+    RemoteUnavailable,
     RepositoryError,
-    Resumed,
-    Saved,
+    ResumedWork,
+    SavedWork,
     SetupFailed,
     Submission,
+    SubmissionDiff,
 )
 from cluster.agents.policy.merging.target import start_branches
 from cluster.agents.policy.submissions import gate_rules
@@ -94,11 +94,11 @@ class FakeWorkspace:
     """A workspace. Agents change ``files``, and call ``stash``. ``is_review`` marks one that is never saved."""
 
     repository: FakeRepository
-    agent: Identity
+    agent: AgentIdentity
     task: str
     base: str
     files: dict[str, str | Link]
-    resumed: Resumed | None = None
+    resumed: ResumedWork | None = None
     number: int = 0
     is_review: bool = False
     strays: tuple[str, ...] = ()
@@ -120,8 +120,10 @@ class FakeWorkspace:
     def scratch(self) -> Path:
         return self.folder.with_suffix(".scratch")
 
-    def command(self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = ()) -> Command:
-        return Command(tuple(words), self.folder, {})
+    def command(
+        self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = ()
+    ) -> PreparedCommand:
+        return PreparedCommand(tuple(words), self.folder, {})
 
     def read(self, name: str, bytes_max: int) -> bytes | None:
         content = self.files.get(name)
@@ -130,10 +132,10 @@ class FakeWorkspace:
     def unlink(self, name: str) -> None:
         self.files.pop(name, None)
 
-    async def update_dependencies(self, saved: Saved, rules: TaskRules) -> bool:
+    async def update_dependencies(self, saved: SavedWork, rules: TaskRules) -> bool:
         return False
 
-    def note_submission(self, saved: Saved, commit: str) -> None:
+    def note_submission(self, saved: SavedWork, commit: str) -> None:
         self._submitted = Submitted(commit, saved.head, saved.snapshot, saved.tree)
 
     def stash(self) -> None:
@@ -142,11 +144,11 @@ class FakeWorkspace:
         self.strays += (objects.commit(self.files, [self.base], self.agent.public_name, "stash"),)
         self.files = dict(objects.files(self.base))
 
-    async def save(self) -> Saved:
+    async def save(self) -> SavedWork:
         await self.repository.pause()
         return self.save_now()
 
-    def save_now(self) -> Saved:
+    def save_now(self) -> SavedWork:
         """``save``, as a part of another call."""
         clone, objects = self._clone, self._clone.objects
         if clone.is_disk_full:
@@ -162,7 +164,7 @@ class FakeWorkspace:
             earlier = [each.commit for each in (self.resumed, self._submitted) if each]
             snapshot = objects.commit(files, [self.base, *earlier], self.agent.public_name, "snapshot")
         strays = tuple(map(clone.keep, self.strays))
-        return Saved(self.base, self.base, clone.keep(snapshot), objects.tree(files), changed, strays)
+        return SavedWork(self.base, self.base, clone.keep(snapshot), objects.tree(files), changed, strays)
 
     async def remove(self) -> None:
         await self.repository.pause()
@@ -184,7 +186,7 @@ class FakeRepository:
     async def _reach_branches(self) -> None:
         await self.pause()
         if self.clone.is_remote_away:
-            raise RemoteAway("the remote does not answer")
+            raise RemoteUnavailable("the remote does not answer")
 
     def _prepare_workspace(self) -> None:
         if self.clone.is_disk_full:
@@ -194,7 +196,7 @@ class FakeRepository:
 
     async def open(
         self,
-        agent: Identity,
+        agent: AgentIdentity,
         task: str,
         number: int,
         rules: TaskRules,
@@ -219,7 +221,7 @@ class FakeRepository:
             base, self.clone.keep(newest)
         )
         others = tuple(name for name, tip in work.items() if not self._objects.contains(newest, tip))
-        return FakeWorkspace(self, agent, task, base, files, Resumed(newest, conflicts, others), number)
+        return FakeWorkspace(self, agent, task, base, files, ResumedWork(newest, conflicts, others), number)
 
     async def _before_opening(self, task: str) -> None:
         """Publish what other workspaces of this machine have on a task."""
@@ -229,7 +231,7 @@ class FakeRepository:
             if other.task == task and not other.is_review:
                 self._publish(task, other.save_now(), None, owner=False)
 
-    async def open_review(self, agent: Identity, task: str, commit: str | None, rules: TaskRules) -> FakeWorkspace:
+    async def open_review(self, agent: AgentIdentity, task: str, commit: str | None, rules: TaskRules) -> FakeWorkspace:
         await self._reach_branches()
         self._prepare_workspace()
         base = self._present(commit or self.clone.keep(self.clone.tip(rules)))
@@ -237,27 +239,29 @@ class FakeRepository:
         self.clone.on_review(workspace)
         return workspace
 
-    async def adopt(self, revision: str, rules: TaskRules) -> Saved:
+    async def adopt(self, revision: str, rules: TaskRules) -> SavedWork:
         await self._reach_branches()
         commit = self.clone.keep(self.clone.branches.get(revision) or self._present(revision))
-        return Saved(self._objects.base_of(commit), commit, commit, self._objects.commits[commit].tree, changed=True)
+        return SavedWork(
+            self._objects.base_of(commit), commit, commit, self._objects.commits[commit].tree, changed=True
+        )
 
     async def gate(
         self,
-        agent: Identity,
+        agent: AgentIdentity,
         task: str,
-        saved: Saved,
+        saved: SavedWork,
         title: str,
         rules: TaskRules,
         pushed: str | None = None,
         body: str = "",
-    ) -> Submission | Refusal:
+    ) -> Submission | GateRefusal:
         await self.pause()
         old, new = self._objects.files(saved.base), self._objects.trees[saved.tree]
         changes = [_file_change(path, old, new) for path in changed_paths(old, new)]
         found = gate_rules.inspect(changes, Project(rules.check, protected=rules.protected or (), ignored=[IGNORED]))
         if found.refusals:
-            return Refusal(found.refusals)
+            return GateRefusal(found.refusals)
         message = gate_rules.title_message(title, task, body)
         commit = self._objects.commit(new, [saved.base], agent.public_name, message, dated=True)
         return Submission(
@@ -272,7 +276,7 @@ class FakeRepository:
     async def publish(
         self,
         task: str,
-        saved: Saved,
+        saved: SavedWork,
         submission: Submission | None,
         *,
         owner: bool,
@@ -291,7 +295,7 @@ class FakeRepository:
     def machine(self) -> str:
         return f"machine-{self.clone.number}"
 
-    def _publish(self, task: str, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
+    def _publish(self, task: str, saved: SavedWork, submission: Submission | None, *, owner: bool) -> str | None:
         branches = self.clone.branches
         for stray in saved.strays:
             branches[_kept_branch(task, stray)] = stray
@@ -311,7 +315,7 @@ class FakeRepository:
         branches[task_branch(task)] = commit
         return task_branch(task)
 
-    async def change(self, commit: str, branch: str, rules: TaskRules) -> Change:
+    async def change(self, commit: str, branch: str, rules: TaskRules) -> SubmissionDiff:
         await self._reach_branches()
         if branch in self.clone.branches:
             self.clone.keep(self.clone.branches[branch])
@@ -322,9 +326,9 @@ class FakeRepository:
             f"+++ b/{path}\n" + "".join(f"+{line}\n" for line in added_lines(old.get(path), new.get(path)))
             for path in paths
         )
-        return Change(since, tuple(paths), diff, (self._objects.commits[commit].author,))
+        return SubmissionDiff(since, tuple(paths), diff, (self._objects.commits[commit].author,))
 
-    async def recover(self, agents: Sequence[Identity]) -> list[str]:
+    async def recover(self, agents: Sequence[AgentIdentity]) -> list[str]:
         await self.pause()
         in_use, staying = self.clone.running - {agent.name for agent in agents}, []
         for workspace in [each for each in self.clone.workspaces if each.agent.name not in in_use]:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Protocol
 
 from cluster.agents.adapters.events import Event
-from cluster.agents.interfaces import Job, Shell
+from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.policy.attempts.permissions import Cloud
 from cluster.agents.policy.runs import Exit, Run
 from swoosh.state import Usage
@@ -28,7 +28,7 @@ class Access:
         offline: variables with which those tools work without a network.
     """
 
-    shell: Shell
+    shell: ShellAccess
     folder: Path
     checkout: Path | None = None
     tools: tuple[str, ...] = ()
@@ -114,11 +114,11 @@ class Adapter(Protocol):
         """What its agents are called, such as ``claude``."""
         ...
 
-    def shell(self, offered: Shell) -> Shell:
+    def shell(self, offered: ShellAccess) -> ShellAccess:
         """Which programs the agent can run if SWOOSH permits those ``offered``."""
         ...
 
-    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
+    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
         """How to start it. It may put files into ``scratch``. ``argument`` is the prompt, cut to fit a command line."""
         ...
 

@@ -30,7 +30,7 @@ from cluster.agents.adapters.structured import (
     write_anew,
 )
 from cluster.agents.adapters.tools import text_of, tool_call
-from cluster.agents.interfaces import Job, Shell
+from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.process import Pipes
 from cluster.runtime import system
 from swoosh.state import AttemptCause, AttemptRole, Usage
@@ -71,26 +71,26 @@ class Claude(CodingAgent):
         """Where it keeps its login and its sessions."""
         return state_folder("CLAUDE_CONFIG_DIR", ".claude"), Path.home() / ".claude.json"
 
-    def shell(self, offered: Shell) -> Shell:
+    def shell(self, offered: ShellAccess) -> ShellAccess:
         """What is offered, unless the user's flags allow or forbid the whole shell."""
         mode = self.values("--permission-mode")[-1:]
         tools = " ".join(self.values("--tools"))
         is_left_out = not re.search(r"\b(?:Bash|default)\b", tools) and self.has("--tools", "--restricted")
         if is_left_out or mode == ["plan"] or self._names_shell("--disallowedTools", "--disallowed-tools"):
-            return Shell.NONE
+            return ShellAccess.NONE
         is_allowed = self._names_shell("--allowedTools", "--allowed-tools")
         if is_allowed or self.has(_BYPASS) or mode in (["bypassPermissions"], ["auto"]):
-            return Shell.ANY
+            return ShellAccess.ANY
         return offered
 
     def _names_shell(self, *flags: str) -> bool:
         return any(map(_WHOLE_SHELL.search, self.values(*flags)))
 
-    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
+    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
         """How to start it."""
         commands, note = self.listed_commands(job, scratch, access)
         rules = ["Bash({}:*)".format(re.sub(r"[\\()]", r"\\\g<0>", command)) for command in commands]
-        if access.shell is self.shell(access.shell) is Shell.ANY:
+        if access.shell is self.shell(access.shell) is ShellAccess.ANY:
             rules.append("Bash")
         settings, project = ClaudeSettings(None if self.has("--setting-sources") else access.checkout), []
         if not job.is_untrusted:

@@ -23,7 +23,7 @@ from cluster.agents.adapters.events import Denied, Event, Message, Progress, Thi
 from cluster.agents.adapters.settings import Settings, project_names
 from cluster.agents.adapters.structured import CodingAgent, LoginProbe, Sessions, state_folder, total
 from cluster.agents.adapters.tools import text_of, tool_call
-from cluster.agents.interfaces import Job, Shell
+from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.policy.attempts.permissions import Cloud
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
@@ -74,11 +74,11 @@ class Codex(CodingAgent):
         """Where it keeps its login and its sessions."""
         return (state_folder("CODEX_HOME", ".codex"),)
 
-    def shell(self, offered: Shell) -> Shell:
+    def shell(self, offered: ShellAccess) -> ShellAccess:
         """Any program, within its sandbox."""
-        return Shell.ANY
+        return ShellAccess.ANY
 
-    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
+    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
         """How to start it."""
         mode, options, notes = self._sandbox_mode, list[str](), list[str]()
         if not job.is_untrusted and self._trusts(access.checkout):  # else it would ignore the workspace's .codex
@@ -86,7 +86,7 @@ class Codex(CodingAgent):
         if mode == _WRITING:
             folders = [*access.caches, *([] if job.is_untrusted else [access.folder / ".git"])]
             options += [word for folder in folders for word in ("--add-dir", str(folder))]
-            if access.shell is Shell.ANY:
+            if access.shell is ShellAccess.ANY:
                 options += ["-c", f"{_NETWORK}=true"]
             elif self._setting(_NETWORK, None if job.is_untrusted else access.checkout) not in (True, "true"):
                 for name, value in access.offline.items():
@@ -179,7 +179,7 @@ def _toml(text: str) -> str:
     return json.dumps(text, ensure_ascii=False)
 
 
-def _offline_notes(job: Job) -> Iterator[str]:
+def _offline_notes(job: AgentJob) -> Iterator[str]:
     if job.plan_file:
         yield _NO_NETWORK_FOR_WORKERS
         return

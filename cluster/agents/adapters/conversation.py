@@ -11,7 +11,7 @@ from pathlib import Path
 
 from cluster.agents.adapters.base import Access, Reader
 from cluster.agents.adapters.events import Event
-from cluster.agents.interfaces import Job
+from cluster.agents.interfaces import AgentJob
 from cluster.agents.process import Pipes
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import end_all
@@ -28,7 +28,7 @@ class Context:
         emit: adds an event to the transcript.
     """
 
-    job: Job
+    job: AgentJob
     prompt: str
     access: Access
     scratch: Path

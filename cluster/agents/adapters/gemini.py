@@ -26,7 +26,7 @@ from cluster.agents.adapters.structured import (
     write_anew,
 )
 from cluster.agents.adapters.tools import text_of, tool_call
-from cluster.agents.interfaces import Job, Shell
+from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.policy.attempts.permissions import Cloud
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
@@ -68,25 +68,25 @@ class Gemini(CodingAgent):
         """Where it keeps its login and its sessions."""
         return (state_folder("GEMINI_CLI_HOME", "", ".gemini"),)
 
-    def shell(self, offered: Shell) -> Shell:
+    def shell(self, offered: ShellAccess) -> ShellAccess:
         """What is offered, unless the user's flags allow or forbid the whole shell."""
         mode = self.values("--approval-mode")[-1:]
         if mode == ["plan"]:
-            return Shell.NONE
+            return ShellAccess.NONE
         if (
             mode == ["yolo"]
             or self.has("--yolo", "-y")
             or any(map(_WHOLE_SHELL.search, self.values("--allowed-tools")))
         ):
-            return Shell.ANY
+            return ShellAccess.ANY
         return offered
 
-    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
+    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
         """How to start it. A workspace is always new to it, and in a folder it does not trust it would edit nothing."""
         (state,) = self.state()
         commands, note = self.listed_commands(job, scratch, access)
         words = [self.program, "--output-format", "stream-json"]
-        if commands or access.shell is self.shell(access.shell) is Shell.ANY:
+        if commands or access.shell is self.shell(access.shell) is ShellAccess.ANY:
             policy = scratch / "policy.toml"
             only = f"commandPrefix = {json.dumps(commands, ensure_ascii=False)}\n" if commands else ""
             write_anew(policy, _RULE + only)

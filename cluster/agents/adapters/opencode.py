@@ -28,7 +28,7 @@ from cluster.agents.adapters.structured import (
     total,
 )
 from cluster.agents.adapters.tools import text_of, tool_call
-from cluster.agents.interfaces import Job, Shell
+from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.policy.attempts.permissions import Cloud
 from swoosh.state import AttemptCause, Usage
 
@@ -76,11 +76,11 @@ class OpenCode(CodingAgent):
         """Where it keeps its login and its sessions."""
         return tuple(state_folder(f"XDG_{kind}_HOME", default, "opencode") for kind, default in _FOLDERS.items())
 
-    def shell(self, offered: Shell) -> Shell:
+    def shell(self, offered: ShellAccess) -> ShellAccess:
         """Any program, unless the user's settings of OpenCode say otherwise."""
-        return Shell.ANY
+        return ShellAccess.ANY
 
-    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
+    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
         """How to start it. Its log is printed too, because no event tells that it waits for a limit."""
         commands, note = check_commands(job.check, scratch)
         settings = {
@@ -92,7 +92,7 @@ class OpenCode(CodingAgent):
             *(() if self.has("--print-logs") else ("--print-logs",)),
             *(() if self.has("--log-level") else ("--log-level", "ERROR")),
             *(() if self.has("--title") else (f"--title=SWOOSH {job.log_name}",)),  # saves a request for a title
-            *(("--auto",) if access.shell is Shell.ANY and not self.has("--auto") else ()),
+            *(("--auto",) if access.shell is ShellAccess.ANY and not self.has("--auto") else ()),
             *(*self.resume_words, *self.flags),
         )
         variables = {_SETTINGS: os.environ.get(_SETTINGS) or json.dumps(settings)}

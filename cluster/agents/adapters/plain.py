@@ -11,8 +11,8 @@ from cluster.agents.adapters.base import Access, Account, Invocation
 from cluster.agents.adapters.errors import KnownMessages, known_error
 from cluster.agents.adapters.events import Event, Printed
 from cluster.agents.adapters.registry import AGENTS, NAMES
-from cluster.agents.interfaces import Job, Shell
-from cluster.agents.names import word_of
+from cluster.agents.interfaces import AgentJob, ShellAccess
+from cluster.agents.names import to_agent_name
 from cluster.agents.policy.runs import Exit, Run, Unavailability
 from cluster.agents.policy.text import short_line
 from swoosh.state import AttemptCause, Usage
@@ -43,7 +43,7 @@ class Plain:
             hint = "leave out the quotes around it" if " " in words[0] else "install it, or give its path"
             raise ValueError(f"there is no program {words[0]}; {hint}")
         self.words = (str(Path(program).absolute()), *words[1:])
-        self.name = word_of(program)
+        self.name = to_agent_name(program)
         named = {PurePath(word).name for word in " ".join(self.words).split()}
         self._agents = [agent(name) for name, agent in AGENTS.items() if name in named]
 
@@ -53,11 +53,11 @@ class Plain:
         words = " ".join(self.words).split()  # `sh -c` has a whole command in one word
         return PROMPT in self.words or any(_CONVERSATIONAL.search(PurePath(word).name) for word in words)
 
-    def shell(self, offered: Shell) -> Shell:
+    def shell(self, offered: ShellAccess) -> ShellAccess:
         """SWOOSH cannot tell."""
-        return Shell.UNKNOWN
+        return ShellAccess.UNKNOWN
 
-    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
+    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
         """The command as it was given."""
         words = tuple(argument if word == PROMPT else word for word in self.words)
         state = tuple(path for agent in self._agents for path in agent.state())

@@ -19,7 +19,7 @@ from msgspec.structs import astuple
 from cluster.agents.adapters.base import Access, Account, Invocation, McpClient, OwnSandbox
 from cluster.agents.adapters.errors import KnownMessages, known_error, unavailability
 from cluster.agents.adapters.events import Denied, Error, Event, Message, Printed, ToolCall, Used
-from cluster.agents.interfaces import Job, Shell
+from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.policy import text
 from cluster.agents.policy.runs import Exit, Run, Stop
 from swoosh.state import AttemptCause, Usage
@@ -113,11 +113,11 @@ class CodingAgent(ABC):
         """Where it keeps its login and its sessions. A strict sandbox lets it write there."""
 
     @abstractmethod
-    def shell(self, offered: Shell) -> Shell:
+    def shell(self, offered: ShellAccess) -> ShellAccess:
         """Which programs the agent can run if SWOOSH permits those ``offered``."""
 
     @abstractmethod
-    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
+    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
         """How to start it."""
 
     @abstractmethod
@@ -132,12 +132,12 @@ class CodingAgent(ABC):
         """The sandbox in which it runs commands, if it has one."""
         return None
 
-    def listed_commands(self, job: Job, scratch: Path, access: Access) -> tuple[list[str], str | None]:
+    def listed_commands(self, job: AgentJob, scratch: Path, access: Access) -> tuple[list[str], str | None]:
         """How the commands begin that must be permitted one by one, and what to add to the prompt."""
-        if self.shell(access.shell) not in (Shell.CHECK, Shell.TOOLS):
+        if self.shell(access.shell) not in (ShellAccess.CHECK, ShellAccess.TOOLS):
             return [], None
         commands, note = check_commands(job.check, scratch)
-        if job.acceptance and access.shell is Shell.TOOLS:
+        if job.acceptance and access.shell is ShellAccess.TOOLS:
             more, how = check_commands(job.acceptance, scratch, "acceptance")
             commands, note = [*commands, *more], " ".join(filter(None, (note, how))) or None
         return list(dict.fromkeys([*commands, *access.tools])), note

@@ -66,7 +66,7 @@ async def _with_quote(
         return LineComment(file, 0, comment.text)
     removed = comment.removed or new is None
     blob = old if removed else new
-    lines = lines_of((await git.blobs([blob]))[0]) if blob else []
+    lines = lines_of((await git.read_blobs([blob]))[0]) if blob else []
     if not 0 < comment.line <= len(lines):
         version = "before the change" if removed else "in the submission"
         raise ValueError(f"{file} has no line {comment.line} {version}; its number of lines is {len(lines)}")

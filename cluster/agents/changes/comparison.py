@@ -18,9 +18,9 @@ from enum import StrEnum
 from cluster.agents.changes.isolated import isolated
 from cluster.agents.changes.reapply import reapply
 from cluster.agents.changes.visible import spelled_out
-from cluster.agents.git.branches import Branches, rework_branch, task_branch, task_patterns
+from cluster.agents.git.branches import Branches, rework_branch, task_branch, task_branch_patterns
 from cluster.agents.git.command import GitError
-from cluster.agents.git.dependencies import own_start
+from cluster.agents.git.dependencies import find_own_change_base
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.merging.target import start_branches
@@ -104,14 +104,16 @@ class TaskWork:
         """Whether a commit of the task is here, if need be after fetching it."""
         if not is_commit(commit):
             return False
-        if self.home.remote and not await self._branches.has(commit):
-            await self._branches.tips(*task_patterns(self.name), *filter(None, [self.task.branch]))
-        return await self._branches.obtain(commit)
+        if self.home.remote and not await self._branches.has_commit(commit):
+            await self._branches.tips(*task_branch_patterns(self.name), *filter(None, [self.task.branch]))
+        return await self._branches.fetch_if_missing(commit)
 
     async def base_of(self, earlier: str, comparison: Comparison) -> str:
         """The point where an earlier submission left the target."""
         branches = self._branches
-        return await branches.departure(comparison.base, earlier) or await branches.fork(comparison.base, earlier)
+        return await branches.find_lost_fork_point(comparison.base, earlier) or await branches.merge_base(
+            comparison.base, earlier
+        )
 
     async def _whole(self, named: str | None) -> Comparison:
         task = self.task
@@ -154,7 +156,7 @@ class TaskWork:
         unpushed, _ = await UnpushedWork(self._branches, self.name).read()
         if unpushed and (not named or names_result(named, unpushed.commit)):
             return unpushed.commit
-        tips = await self._branches.tips(*task_patterns(self.name))
+        tips = await self._branches.tips(*task_branch_patterns(self.name))
         if named:
             return next((tip for tip in tips.values() if names_result(named, tip)), None)
         if (own := tips.get(rework_branch(self.name)) or tips.get(task_branch(self.name))) or not tips:
@@ -171,7 +173,7 @@ class TaskWork:
 
     async def _against(self, work: Work, commit: str, target: str) -> Comparison:
         """A commit against the point where it left ``target``."""
-        if base := await own_start(self._branches, self._rules, target, commit):
+        if base := await find_own_change_base(self._branches, self._rules, target, commit):
             return Comparison(work, commit, base, base, commit)
         bases = await self._merge_bases(target, commit) or [target]
         if bases == [commit]:
@@ -204,7 +206,7 @@ class TaskWork:
         return Comparison(work, commit, parent, parent, commit, notices=(notice,))
 
     async def _has_merge(self) -> bool:
-        if is_commit(self.task.merged) and not await self._branches.has(self.task.merged):
+        if is_commit(self.task.merged) and not await self._branches.has_commit(self.task.merged):
             await self._target()
         return await self.has(self.task.merged)
 
@@ -232,7 +234,7 @@ class TaskWork:
         return replace(whole, old=old, since=earlier, notices=(*whole.notices, *[notice] * bool(conflicts)))
 
     async def _merge_bases(self, *commits: str) -> list[str]:
-        return (await self._branches.git.answer("merge-base", "--all", *commits))[1].split()
+        return (await self._branches.git.run_test("merge-base", "--all", *commits))[1].split()
 
 
 async def fetch_content(home: Home, old: str, *others: str) -> None:

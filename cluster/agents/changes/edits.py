@@ -47,7 +47,7 @@ async def sources(git: Git, files: Sequence[ChangedFile]) -> list[Source]:
     """The content and the edits of these files."""
     pairs = [each.entry.blobs for each in files]
     blobs = list({blob for pair in pairs for blob in pair if blob})
-    content: dict[str | None, bytes] = dict(zip(blobs, await git.blobs(blobs), strict=True))
+    content: dict[str | None, bytes] = dict(zip(blobs, await git.read_blobs(blobs), strict=True))
     edits = await edits_between(git, pairs)
     return [
         Source(file.name, content.get(old, b""), content.get(new, b""), its_edits)

@@ -7,7 +7,7 @@ from itertools import takewhile
 from typing import NamedTuple
 
 from cluster.agents.git.command import Git
-from cluster.agents.git.merge import Version
+from cluster.agents.git.merge import FileVersion
 
 FILE, EXECUTABLE, SYMLINK, SUBMODULE = "100644", "100755", "120000", "160000"
 """The modes that git knows."""
@@ -18,8 +18,8 @@ class Entry(NamedTuple):
 
     old_path: str
     path: str
-    old: Version | None
-    new: Version | None
+    old: FileVersion | None
+    new: FileVersion | None
 
     @property
     def blobs(self) -> tuple[str | None, str | None]:
@@ -37,13 +37,13 @@ class Counts(NamedTuple):
 
 async def by_path(git: Git, old: str, new: str) -> dict[str, Entry]:
     """The changed files. A renamed one counts as deleted and added."""
-    fields = iter(await git.entries("diff-tree", "-r", "-z", "--raw", "--no-renames", old, new, "--"))
+    fields = iter(await git.read_entries("diff-tree", "-r", "-z", "--raw", "--no-renames", old, new, "--"))
     return {entry.path: entry for entry in (_entry(head, fields) for head in fields)}
 
 
 async def with_counts(git: Git, old: str, new: str) -> list[tuple[Entry, Counts | None]]:
     """The changed files, with renames. A binary file has no counts."""
-    listed = await git.entries("diff-tree", "-r", "-z", "--raw", "--numstat", "--find-renames", old, new, "--")
+    listed = await git.read_entries("diff-tree", "-r", "-z", "--raw", "--numstat", "--find-renames", old, new, "--")
     fields = iter(listed)
     entries = [_entry(head, fields) for head in takewhile(lambda field: field.startswith(":"), fields)]
     fields = iter(listed[sum(2 if each.old_path == each.path else 3 for each in entries) :])
@@ -56,8 +56,8 @@ def _entry(head: str, fields: Iterator[str]) -> Entry:
     return Entry(
         old_path,
         next(fields) if status.startswith("R") else old_path,
-        Version(old_mode, old) if int(old_mode) else None,
-        Version(new_mode, new) if int(new_mode) else None,
+        FileVersion(old_mode, old) if int(old_mode) else None,
+        FileVersion(new_mode, new) if int(new_mode) else None,
     )
 
 

@@ -11,8 +11,8 @@ from cluster.agents.changes.comparison import Comparison
 from cluster.agents.changes.entries import EXECUTABLE, SUBMODULE, SYMLINK, Counts, Entry, with_counts
 from cluster.agents.changes.isolated import with_own_index
 from cluster.agents.changes.visible import spelled_out
-from cluster.agents.git.command import Git, GitError, zero_ended
-from cluster.agents.git.merge import Version
+from cluster.agents.git.command import Git, GitError, join_nul_terminated
+from cluster.agents.git.merge import FileVersion
 from cluster.agents.policy.text import SHORT
 
 FOLDED_LINES, FOLDED_BYTES = 10_000, 1_000_000
@@ -141,7 +141,7 @@ def _notes(entry: Entry, size: int) -> Iterator[str]:
         yield "Empty file"
 
 
-def _kind(version: Version | None) -> str | None:
+def _kind(version: FileVersion | None) -> str | None:
     return _KINDS.get(version.mode, "a file") if version else None
 
 
@@ -162,7 +162,7 @@ async def _sizes(git: Git, blobs: Collection[str]) -> dict[str, int]:
 
 async def _lfs_sizes(git: Git, blobs: Collection[str]) -> dict[str, int]:
     """For those of the blobs that are pointers of Git LFS, the size of the real file."""
-    contents = zip(blobs, await git.blobs(blobs) if blobs else [], strict=True)
+    contents = zip(blobs, await git.read_blobs(blobs) if blobs else [], strict=True)
     return {blob: int(found[1]) for blob, content in contents if (found := _LFS_POINTER.fullmatch(content))}
 
 
@@ -170,6 +170,8 @@ async def _generated(git: Git, base: str, paths: Collection[str]) -> dict[str, b
     """What the attribute ``linguist-generated`` says of these paths at ``base``. The submission's own has no say."""
     git = with_own_index(git)
     await git("read-tree", base)
-    fields = await git.entries("check-attr", "--cached", "-z", "--stdin", "linguist-generated", send=zero_ended(paths))
+    fields = await git.read_entries(
+        "check-attr", "--cached", "-z", "--stdin", "linguist-generated", send=join_nul_terminated(paths)
+    )
     values = zip(fields[::3], fields[2::3], strict=True)
     return {path: value in ("set", "true") for path, value in values if value != "unspecified"}

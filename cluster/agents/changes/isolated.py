@@ -43,14 +43,14 @@ def isolated(home: Home, commit: str) -> Iterator[Git]:
         (folder / "HEAD").write_text("ref: refs/heads/none\n")
         object_format = "sha256" if len(commit) == _SHA256_DIGITS else "sha1"
         (folder / "config").write_text(_CONFIG.format(nothing=os.devnull, format=object_format))
-        yield Git(folder).having(GIT_DIR=str(folder), **_NO_SETTINGS)
+        yield Git(folder).with_variables(GIT_DIR=str(folder), **_NO_SETTINGS)
 
 
 def with_own_index(git: Git) -> Git:
     """The same with an index that other commands do not see. Git would read attributes from the usual one."""
-    return git.having(GIT_INDEX_FILE=str(git.folder / "own-index"))
+    return git.with_variables(GIT_INDEX_FILE=str(git.folder / "own-index"))
 
 
 def keeping_objects(git: Git) -> Git:
     """The same, but new objects go to the user's repository. No ref names them, so `git gc` deletes them later."""
-    return git.having(GIT_OBJECT_DIRECTORY=str(git.folder.parent))
+    return git.with_variables(GIT_OBJECT_DIRECTORY=str(git.folder.parent))

@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from cluster.agents.changes.entries import EXECUTABLE, FILE, by_path
 from cluster.agents.changes.isolated import keeping_objects, with_own_index
-from cluster.agents.git.command import Git, zero_ended
-from cluster.agents.git.merge import Version
+from cluster.agents.git.command import Git, join_nul_terminated
+from cluster.agents.git.merge import FileVersion
 
 
 class Reapplied(NamedTuple):
@@ -37,18 +37,20 @@ async def reapply(git: Git, base: str, commit: str, onto: str) -> Reapplied:
         mode, content = version or ("0", "0" * len(commit))  # mode 0 deletes the file
         updates.append(f"{mode} {content}\t{path}")
     await git("read-tree", onto)
-    await git("update-index", "-z", "--index-info", send=zero_ended(updates))
+    await git("update-index", "-z", "--index-info", send=join_nul_terminated(updates))
     return Reapplied(await git("write-tree", "--missing-ok"), tuple(conflicts))
 
 
-async def _merged(git: Git, base: Version | None, ours: Version | None, theirs: Version | None) -> Version | None:
+async def _merged(
+    git: Git, base: FileVersion | None, ours: FileVersion | None, theirs: FileVersion | None
+) -> FileVersion | None:
     """A file with the changes of both sides; None if they conflict."""
     if not (base and ours and theirs) or not {base.mode, ours.mode, theirs.mode} <= {FILE, EXECUTABLE}:
         return None
     names = ("ours", "base", "theirs")
-    for name, content in zip(names, await git.blobs([ours.object, base.object, theirs.object]), strict=True):
+    for name, content in zip(names, await git.read_blobs([ours.object, base.object, theirs.object]), strict=True):
         (git.folder / name).write_bytes(content)
     if not await git.succeeds("merge-file", "--quiet", *names):
         return None
     mode = ours.mode if theirs.mode == base.mode else theirs.mode
-    return Version(mode, await git("hash-object", "-w", "--no-filters", "ours"))
+    return FileVersion(mode, await git("hash-object", "-w", "--no-filters", "ours"))

@@ -1,7 +1,8 @@
-"""The folders that the user wants to keep from one check to the next.
+"""Preserves the cache folders that the user has configured from one check to the next.
 
-Between checks they lie beside the workspaces, where the sandbox hides them. They are moved, never copied: a cache is
-either whole in its place, or in a workspace, and is then lost with that workspace if the merger is killed.
+Between checks, the caches are stored beside the workspaces, where the sandbox hides them. They are moved and never
+copied. So a cache is either complete in its storage folder, or it is in a workspace. In the second case it is lost with
+that workspace if the merger is killed.
 """
 
 from __future__ import annotations
@@ -15,44 +16,47 @@ from cluster.agents.workspace.folders import delete
 from swoosh.hashing import digest_hex
 
 FOLDER = "_caches"
-"""No agent can have this name."""
+"""The folder beside the workspaces in which caches are stored. No agent can have this name."""
 
 
-class Caches:
-    """The caches ``names`` for one new workspace below ``root``.
+class CheckCaches:
+    """Moves the cache folders ``names`` into and out of one new workspace below ``root``.
 
-    ``unusable`` are those that would leave the workspace, or whose place is taken by tracked or included files.
+    ``unusable`` lists the names that point outside the workspace, or at a path that tracked or included files occupy.
     """
 
     def __init__(self, root: Path, workspace: Path, names: Iterable[str]) -> None:
         self._folder, self._workspace = root / FOLDER, workspace
         paths = {name: PurePosixPath(name) for name in sorted(names)}  # an outer folder goes before those in it
-        self._named = {self._stored(path) for path in paths.values()}
-        self.unusable = [name for name, path in paths.items() if not self._is_free(path)]
+        self._configured = {self._storage_path(path) for path in paths.values()}
+        self.unusable = [name for name, path in paths.items() if not self._is_usable_path(path)]
         self._paths = [path for name, path in paths.items() if name not in self.unusable]
 
     async def move_in(self) -> None:
-        """Move the caches into the workspace, and delete those that are no longer named."""
-        if stale := [each for each in self._folder.glob("*") if each not in self._named]:
+        """Move the caches into the workspace, and delete stored caches that are no longer configured."""
+        if stale := [each for each in self._folder.glob("*") if each not in self._configured]:
             await delete(*stale)
         for path in self._paths:
-            if _is_real_folder(self._stored(path)) and self._is_free(path):
+            if _is_real_folder(self._storage_path(path)) and self._is_usable_path(path):
                 with suppress(OSError):  # the check then runs without it
                     (self._workspace / path).parent.mkdir(parents=True, exist_ok=True)
-                    self._stored(path).rename(self._workspace / path)
+                    self._storage_path(path).rename(self._workspace / path)
 
     def move_out(self) -> None:
-        """Take the caches out of the workspace, once nothing runs there. One that has become a link is left."""
+        """Move the caches out of the workspace, except any that has become a symbolic link.
+
+        Call this only when no command is running there.
+        """
         for path in self._paths:
             if _is_real_folder(self._workspace / path):
                 with suppress(OSError):  # the next check then runs without it
                     self._folder.mkdir(exist_ok=True)
-                    (self._workspace / path).rename(self._stored(path))
+                    (self._workspace / path).rename(self._storage_path(path))
 
-    def _stored(self, path: PurePosixPath) -> Path:
+    def _storage_path(self, path: PurePosixPath) -> Path:
         return self._folder / digest_hex("folder", os.fsencode(path))[:16]
 
-    def _is_free(self, path: PurePosixPath) -> bool:
+    def _is_usable_path(self, path: PurePosixPath) -> bool:
         if path.is_absolute() or "\0" in str(path) or {"..", ".git"} & {part.lower() for part in path.parts}:
             return False
         above = (self._workspace / each for each in path.parents)
@@ -61,5 +65,5 @@ class Caches:
 
 
 def _is_real_folder(path: Path) -> bool:
-    """Whether it is a folder, and no link leads there."""
+    """Return whether the path is a folder, and contains no symbolic link."""
     return os.path.isdir(path) and os.path.realpath(path) == str(path)

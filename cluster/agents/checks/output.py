@@ -1,10 +1,10 @@
-"""The output of checks, in files that are named by their hashes. The board has only the hashes.
+"""Stores the output of checks in files that are named by their hashes. The board has only the hashes.
 
     .git/swoosh/checks/sha256-….log       what the setup command and the check have printed
-    .git/swoosh/checks/sha256-….failed    marks that of a failure
+    .git/swoosh/checks/sha256-….failed    marks the output of a failed check
     .git/swoosh/checks/running/           the output of commands that have not ended
 
-The sandbox hides this folder. Failures and passes each have their own limit, so many passes never push out a failure.
+The sandbox hides this folder. Failed and passed checks have separate limits, so passes never displace a failure.
 """
 
 from __future__ import annotations
@@ -19,26 +19,31 @@ from pathlib import Path
 from cluster.agents.home import Home
 from swoosh.hashing import digest_file
 
-FILES_KEPT, BYTES_KEPT = 500, 256 << 20
+FILES_MAX, BYTES_MAX = 500, 256 << 20
 _OUTPUT, _FAILED = ".log", ".failed"
 _CHUNK_BYTES = 1 << 20
 
 
 def output_file(home: Home, output: str) -> Path:
-    """Where the output with this hash is, if its check ran on this machine and it has not been deleted since."""
-    return folder_of(home) / f"{output}{_OUTPUT}"
+    """Return the path of the output with this hash.
+
+    The file exists only if the check ran on this machine, and its output has not been deleted since.
+    """
+    return output_folder(home) / f"{output}{_OUTPUT}"
 
 
-def running_file(home: Home, name: str) -> Path:
-    """Where a command writes its output while it runs."""
-    return folder_of(home) / "running" / name
+def running_output_file(home: Home, name: str) -> Path:
+    """Return the path to which a command writes its output while it runs."""
+    return output_folder(home) / "running" / name
 
 
-def keep_output(home: Home, parts: Mapping[Path, str], *, failed: bool) -> str:
-    """Join the output of commands, {running file: command}, into one file, and return its hash.
+def store_output(home: Home, parts: Mapping[Path, str], *, failed: bool) -> str:
+    """Join the output of several commands into one stored file, and return its hash.
+
+    ``parts`` maps each output file to the command that wrote it.
 
     Raises:
-        OSError: it cannot be written.
+        OSError: the file cannot be written.
     """
     draft = Path(f"{next(iter(parts))}.joined")
     with draft.open("w+b") as joined:
@@ -56,43 +61,43 @@ def keep_output(home: Home, parts: Mapping[Path, str], *, failed: bool) -> str:
     if failed:
         file.with_suffix(_FAILED).touch()
     draft.replace(file)
-    _delete_old(folder_of(home))
+    _delete_old_outputs(output_folder(home))
     return output
 
 
-def kept_files(home: Home) -> tuple[list[Path], list[Path]]:
-    """The files of the checks that have passed, and of those that have failed."""
-    outputs = list(folder_of(home).glob(f"*{_OUTPUT}"))
-    marks = set(folder_of(home).glob(f"*{_FAILED}"))
+def list_output_files(home: Home) -> tuple[list[Path], list[Path]]:
+    """Return two lists: the stored files of the checks that have passed, and those of the checks that have failed."""
+    outputs = list(output_folder(home).glob(f"*{_OUTPUT}"))
+    marks = set(output_folder(home).glob(f"*{_FAILED}"))
     passes = [each for each in outputs if each.with_suffix(_FAILED) not in marks]
     return passes, [*marks, *(each for each in outputs if each.with_suffix(_FAILED) in marks)]
 
 
-def folder_of(home: Home) -> Path:
-    """The folder with all output."""
+def output_folder(home: Home) -> Path:
+    """Return the folder with the output of all checks."""
     return home.folder / "checks"
 
 
-def _delete_old(folder: Path) -> None:
+def _delete_old_outputs(folder: Path) -> None:
     names = set(os.listdir(folder))
     outputs = {name for name in names if name.endswith(_OUTPUT)}
     failures = {name for name in outputs if name.removesuffix(_OUTPUT) + _FAILED in names}
     for kind in (failures, outputs - failures):
-        for name in _beyond_limits(folder, kind):
+        for name in _find_files_over_limits(folder, kind):
             (folder / name).unlink(missing_ok=True)
             (folder / name).with_suffix(_FAILED).unlink(missing_ok=True)
 
 
-def _beyond_limits(folder: Path, names: Iterable[str]) -> list[str]:
-    """The oldest files, without which the rest is within the limits. The newest one always stays."""
-    found, size = list[tuple[int, int, str]](), 0
+def _find_files_over_limits(folder: Path, names: Iterable[str]) -> list[str]:
+    """Return the oldest files, which must be deleted to stay within the limits. The newest file always stays."""
+    files, size = list[tuple[int, int, str]](), 0
     for name in names:
         with suppress(FileNotFoundError):  # another process has deleted it
-            about = os.stat(f"{folder}/{name}")
-            found.append((about.st_mtime_ns, about.st_size, name))
-    found.sort(reverse=True)
-    for count, (_, its_size, _) in enumerate(found):
-        size += its_size
-        if count and (count >= FILES_KEPT or size > BYTES_KEPT):
-            return [name for _, _, name in found[count:]]
+            status = os.stat(f"{folder}/{name}")
+            files.append((status.st_mtime_ns, status.st_size, name))
+    files.sort(reverse=True)
+    for count, (_, file_size, _) in enumerate(files):
+        size += file_size
+        if count and (count >= FILES_MAX or size > BYTES_MAX):
+            return [name for _, _, name in files[count:]]
     return []

@@ -1,4 +1,4 @@
-"""Tells a reader where the output of a recorded check is."""
+"""Describes where a person can find the output of a recorded check."""
 
 from __future__ import annotations
 
@@ -7,8 +7,11 @@ from cluster.agents.home import Home
 from swoosh.state import Check
 
 
-def where_output_is(home: Home | None, check: Check) -> str | None:
-    """The file with the output if this repository has it, or else where to look. None if no command was run."""
+def describe_output_location(home: Home | None, check: Check) -> str | None:
+    """Return the path of a check's output if this repository has it, or else a hint where to look.
+
+    Return None if the check ran no command.
+    """
     if not check.output:
         return None
     if home and (path := output_file(home, check.output)).is_file():

@@ -20,11 +20,11 @@ class CheckStatus(Enum):
 
 @dataclass(frozen=True, slots=True)
 class CheckResult:
-    """The result of setup and check on one commit.
+    """The result of running the setup command and the check on one commit.
 
-    ``text`` says how a failed command ended, with its last lines. ``output`` is the hash of all that was printed,
-    ``sha256-…``, under which that is kept; it is empty if nothing ran. ``rewritten`` are the tracked files that
-    commands which passed have changed.
+    ``text`` says how a failed command ended, and includes its last lines. ``output`` is the hash (``sha256-…``) under
+    which the complete output is stored. It is empty if no command ran. ``rewritten`` lists the tracked files that the
+    commands have changed, if they passed.
     """
 
     status: CheckStatus = CheckStatus.PASSED
@@ -34,5 +34,5 @@ class CheckResult:
 
     @property
     def passed(self) -> bool:
-        """Whether setup and check succeeded. One that the project does not have counts as a success."""
+        """Whether the setup command and the check succeeded. A command that the project lacks counts as a success."""
         return self.status is CheckStatus.PASSED

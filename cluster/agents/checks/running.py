@@ -1,7 +1,7 @@
 """Runs the project's setup command and check on a commit, each time in a new workspace.
 
-Of what a check writes in its workspace, nothing survives but the caches that the user names, and those only after a
-pass: a command that failed or was stopped may have left them half written, and the next task would be blamed for that.
+Of the files that a check writes, only the configured caches are preserved, and only if the check passes. A command that
+failed or was stopped may have left them half written, and the next task would be blamed for that.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from cluster.agents.checks.caches import Caches
-from cluster.agents.checks.output import keep_output, running_file
+from cluster.agents.checks.caches import CheckCaches
+from cluster.agents.checks.output import running_output_file, store_output
 from cluster.agents.checks.result import CheckResult, CheckStatus, OnStart
-from cluster.agents.checks.turns import Turns
+from cluster.agents.checks.turns import CheckLock
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.rules import CHECK_SECONDS
-from cluster.agents.process import Output, run
+from cluster.agents.process import OutputFile, run_command
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
@@ -30,26 +30,26 @@ _NOT_FOUND = 127
 """The shell's exit code for a program that does not exist."""
 
 
-async def check(
+async def run_check(
     workspaces: Workspaces, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None
 ) -> CheckResult:
-    """Make a workspace, call ``on_start``, run the setup command, and then the check for at most ``seconds``.
+    """Create a workspace, call ``on_start``, and run the setup command and then the check for at most ``seconds``.
 
-    If it fails while a worker's check was running, that may be the cause. It is then repeated alone.
+    If the check fails while another check was running, the two may have disturbed each other, so it is repeated alone.
 
     Raises:
-        RepositoryError, OSError: the workspace cannot be made, or the output cannot be written.
+        RepositoryError, OSError: the workspace cannot be created, or the output cannot be written.
     """
-    turns = Turns(workspaces.home, workspaces.clock, seconds)
-    async with turns.shared() as was_alone:
-        result = await _check_once(workspaces, commit, rules, seconds, on_start)
+    lock = CheckLock(workspaces.home, workspaces.clock, seconds)
+    async with lock.shared() as was_alone:
+        result = await _run_check_once(workspaces, commit, rules, seconds, on_start)
         if result.passed or was_alone():
             return result
-    async with turns.alone():
-        return await _check_once(workspaces, commit, rules, seconds, on_start)
+    async with lock.exclusive():
+        return await _run_check_once(workspaces, commit, rules, seconds, on_start)
 
 
-async def _check_once(
+async def _run_check_once(
     workspaces: Workspaces, commit: str, rules: TaskRules, seconds: float, on_start: OnStart
 ) -> CheckResult:
     await workspaces.remove_strays()
@@ -57,11 +57,11 @@ async def _check_once(
     try:
         if on_start:
             await on_start()
-        caches = Caches(workspaces.root, workspace.folder, rules.caches or ())
+        caches = CheckCaches(workspaces.root, workspace.folder, rules.caches or ())
         await caches.move_in()
         result = await run_commands(workspaces, workspace, rules.setup or "", rules.check, seconds)
         if result.passed:
-            result = replace(result, rewritten=await rewritten_files(workspace))
+            result = replace(result, rewritten=await list_rewritten_files(workspace))
             caches.move_out()
         return result
     finally:
@@ -77,10 +77,10 @@ async def run_commands(
     *,
     on_line: Callable[[str], None] | None = None,
 ) -> CheckResult:
-    """Run a setup command and, if that succeeds, a check. Either may be empty. Their output is kept.
+    """Run a setup command and, if that succeeds, a check, and store their output. Either command may be empty.
 
     Raises:
-        SetupInterrupted: the setup has failed for a reason that says nothing about the files.
+        SetupInterrupted: the setup failed for a reason that has nothing to do with the files, such as the network.
     """
     status, text, outputs = CheckStatus.PASSED, "", dict[Path, str]()
     steps = (
@@ -90,23 +90,23 @@ async def run_commands(
     for script, failure, name in steps:
         if not script:
             continue
-        output = Output(running_file(workspaces.home, f"{workspace.folder.name}-{len(outputs)}"), on_line)
+        output = OutputFile(running_output_file(workspaces.home, f"{workspace.folder.name}-{len(outputs)}"), on_line)
         outputs[output.path] = script
         if failure is CheckStatus.SETUP_FAILED:
             ended = await workspace.set_up(script, output)
         else:
-            words = workspace.command(("sh", "-c", script))
-            ended = await run(words, output=output, seconds=seconds, clock=workspaces.clock)
+            prepared = workspace.command(("sh", "-c", script))
+            ended = await run_command(prepared, output=output, seconds=seconds, clock=workspaces.clock)
         if not ended.succeeded:
             is_missing = failure is CheckStatus.FAILED and ended.code == _NOT_FOUND
             status = CheckStatus.PROGRAM_MISSING if is_missing else failure
             text = f"{name} {ended}:\n{output.tail(_LINES, _CHARS) or '(it printed nothing)'}"
             break
-    return CheckResult(status, text, keep_output(workspaces.home, outputs, failed=bool(text)) if outputs else "")
+    return CheckResult(status, text, store_output(workspaces.home, outputs, failed=bool(text)) if outputs else "")
 
 
-async def rewritten_files(workspace: GitWorkspace) -> tuple[str, ...]:
-    """The tracked files that commands have changed in a new workspace."""
+async def list_rewritten_files(workspace: GitWorkspace) -> tuple[str, ...]:
+    """Return the tracked files that have changed since the workspace was created."""
     options = ("-z", "--name-only", "--no-renames", "--ignore-submodules=dirty")
     try:
         listed = await workspace.git("diff", *options, workspace.base, "--")
@@ -115,33 +115,33 @@ async def rewritten_files(workspace: GitWorkspace) -> tuple[str, ...]:
     return tuple(map(legible, listed.split("\0")[:-1]))
 
 
-def remember_sandbox(home: Home, mode: SandboxMode) -> None:
-    """Note the sandbox of the merge queue's checks, for the workers in other processes."""
-    if sandbox_for_checks(home, SandboxMode.OFF) is not mode:
-        _note(home.folder / _SANDBOX_FILE, mode.value)
+def store_sandbox_mode(home: Home, mode: SandboxMode) -> None:
+    """Store the sandbox mode of the merge queue's checks, so that workers in other processes can read it."""
+    if choose_check_sandbox(home, SandboxMode.OFF) is not mode:
+        _replace_file(home.folder / _SANDBOX_FILE, mode.value)
 
 
-def remember_seconds(home: Home, seconds: float) -> None:
-    """Note how long a check may take, for the agents that work through MCP."""
-    if seconds_for_checks(home) != seconds:
-        _note(home.folder / _SECONDS_FILE, str(seconds))
+def store_check_timeout(home: Home, seconds: float) -> None:
+    """Store how long a check may take, so that agents that work through MCP can read it."""
+    if read_check_timeout(home) != seconds:
+        _replace_file(home.folder / _SECONDS_FILE, str(seconds))
 
 
-def seconds_for_checks(home: Home) -> float:
-    """The ``--check-timeout`` of the last `swoosh up`."""
+def read_check_timeout(home: Home) -> float:
+    """Return the ``--check-timeout`` of the last `swoosh up`, in seconds."""
     with suppress(FileNotFoundError, ValueError):
         return float((home.folder / _SECONDS_FILE).read_text())
     return CHECK_SECONDS
 
 
-def _note(file: Path, text: str) -> None:
+def _replace_file(file: Path, text: str) -> None:
     draft = file.with_suffix(".new")
     draft.write_text(text)
     draft.replace(file)
 
 
-def sandbox_for_checks(home: Home, own: SandboxMode) -> SandboxMode:
-    """The sandbox of the merge queue's checks, or the caller's ``own`` if that is stricter."""
+def choose_check_sandbox(home: Home, own: SandboxMode) -> SandboxMode:
+    """Return the sandbox mode of the merge queue's checks, or the caller's ``own`` mode if that is stricter."""
     with suppress(FileNotFoundError, ValueError):
         return max(own, SandboxMode((home.folder / _SANDBOX_FILE).read_text()), key=list(SandboxMode).index)
     return own

@@ -10,18 +10,18 @@ from pathlib import Path
 from tempfile import mkdtemp
 
 from cluster.agents import process
-from cluster.agents.checks.output import running_file
-from cluster.agents.checks.running import rewritten_files, sandbox_for_checks
-from cluster.agents.checks.turns import Turns
+from cluster.agents.checks.output import running_output_file
+from cluster.agents.checks.running import choose_check_sandbox, list_rewritten_files
+from cluster.agents.checks.turns import CheckLock
 from cluster.agents.evidence.policy.diff import Combination
 from cluster.agents.evidence.policy.results import RunResult, result_of
 from cluster.agents.evidence.reporting import Reporting, runners_for
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import MERGER, Git, signing_as, temporary_folder
-from cluster.agents.git.dependencies import start_of
-from cluster.agents.git.merge import Version, stage
+from cluster.agents.git.command import MERGER_NAME, Git, author_variables, temporary_folder
+from cluster.agents.git.dependencies import find_dependencies_commit
+from cluster.agents.git.merge import FileVersion, stage_files
 from cluster.agents.interfaces import SetupFailed, SetupInterrupted
-from cluster.agents.merging.interfaces import Conflict
+from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.policy import text
 from cluster.agents.workspace.factory import Workspaces
@@ -46,11 +46,11 @@ class GitChecker:
         workspaces = self._workspaces()
         if (tip := await GitRepository(workspaces).base(rules)) == base:
             return ()
-        if rules.delivery and await start_of(Branches(self._home.git_folder), base, tip):
+        if rules.delivery and await find_dependencies_commit(Branches(self._home.git_folder), base, tip):
             return ()  # it needs unmerged work, which the target lacks; its delivery finds any conflict
         async with TrialMerges(workspaces) as merges:
             merged = await merges.apply(tip, base, commit, rules, runs_tools=True)
-        return merged.files if isinstance(merged, Conflict) else ()
+        return merged.files if isinstance(merged, MergeConflict) else ()
 
     async def tree(self, commit: str) -> str:
         """The id of a commit's files."""
@@ -59,19 +59,21 @@ class GitChecker:
     async def combine(self, base: str, commit: str, files: Combination) -> str:
         """A commit with some old and some new files. It is on no ref."""
         with temporary_folder(self._home.git_folder) as folder:
-            git = self._git.having(GIT_INDEX_FILE=str(folder / "index"), **signing_as(MERGER, **_INDEX_SETTINGS))
+            git = self._git.with_variables(
+                GIT_INDEX_FILE=str(folder / "index"), **author_variables(MERGER_NAME, **_INDEX_SETTINGS)
+            )
             changed = await differences(git, base, commit)
-            versions = {path: Version(*changed[path][0].split()) for path in files.restored if path in changed}
+            versions = {path: FileVersion(*changed[path][0].split()) for path in files.restored if path in changed}
             for path, content in files.texts.items():
-                versions[path] = Version("100644", await git("hash-object", "-w", "--stdin", send=content))
+                versions[path] = FileVersion("100644", await git("hash-object", "-w", "--stdin", send=content))
             await git("read-tree", commit)
-            await stage(git, dict(sorted(versions.items(), key=lambda each: each[1].mode)))  # deletions first
+            await stage_files(git, dict(sorted(versions.items(), key=lambda each: each[1].mode)))  # deletions first
             return await git("commit-tree", "-m", "Combine old and new files", "-p", commit, await git("write-tree"))
 
     async def run(self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool) -> RunResult:
         """Run the setup and then a command, in a new workspace."""
-        workspaces, turns = self._workspaces(), Turns(self._home, self._clock, self._seconds)
-        async with turns.alone() if alone else turns.shared():
+        workspaces, turns = self._workspaces(), CheckLock(self._home, self._clock, self._seconds)
+        async with turns.exclusive() if alone else turns.shared():
             began = self._clock.monotonic()
             await workspaces.remove_strays()
             try:
@@ -89,20 +91,20 @@ class GitChecker:
 
     async def _run_in(self, workspace: GitWorkspace, script: str, *, with_report: bool) -> RunResult:
         listing = ("ls-tree", "-r", "-z", "--name-only", workspace.base)
-        runners = runners_for(await self._git.entries(*listing), script) if with_report else set()
+        runners = runners_for(await self._git.read_entries(*listing), script) if with_report else set()
         reporting = Reporting(runners, workspace.folder, Path(mkdtemp(prefix="reports-", dir=workspace.scratch)))
         command = workspace.command(("sh", "-c", script))
         command = replace(command, environment=reporting.request(command.environment))
-        output = process.Output(running_file(self._home, workspace.folder.name))
+        output = process.OutputFile(running_output_file(self._home, workspace.folder.name))
         try:
-            ended = await process.run(command, output=output, seconds=self._seconds, clock=self._clock)
+            ended = await process.run_command(command, output=output, seconds=self._seconds, clock=self._clock)
             printed = reporting.relative(text.as_shown(output.raw_tail(process.END_BYTES)))
             report = reporting.collect(printed, is_whole=output.path.stat().st_size <= process.END_BYTES)
         finally:
             output.path.unlink(missing_ok=True)
-        rewritten = await rewritten_files(workspace) if ended.succeeded else ()
+        rewritten = await list_rewritten_files(workspace) if ended.succeeded else ()
         return replace(result_of(script, ended, report, printed), rewritten=rewritten, starts=1)
 
     def _workspaces(self) -> Workspaces:
-        mode = sandbox_for_checks(self._home, self._own.sandbox)
+        mode = choose_check_sandbox(self._home, self._own.sandbox)
         return self._own if mode is self._own.sandbox else Workspaces(self._home, self._clock, mode)

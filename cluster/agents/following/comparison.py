@@ -9,7 +9,7 @@ from typing import NamedTuple
 from cluster.agents.following.policy.decision import Comparison, compare
 from cluster.agents.following.policy.taken_work import Found, Probe, Search, changes_to_read
 from cluster.agents.following.policy.work import Doubt, Histories, Work, open_work, taken_records
-from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
+from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.policy.changelogs.merge import is_changelog
 from cluster.agents.policy.commits.model import Commit
 from cluster.agents.policy.merging.target import TARGET, Target
@@ -24,7 +24,7 @@ class Replay(NamedTuple):
     ``applied`` has the tree after each. The ``needless`` ones changed nothing.
     """
 
-    result: Merged
+    result: TrialMerge
     applied: list[tuple[Work, str]]
     needless: list[Work]
     conflicts: list[Work]
@@ -41,14 +41,14 @@ class Comparer:
     async def compare(self) -> Comparison:
         """Which work the user has taken, and what they have removed."""
         target, tasks = self._target, self._tasks
-        is_pruned = self._recorded != target.tip and not await self._repository.has(self._recorded)
+        is_pruned = self._recorded != target.tip and not await self._repository.fetch_if_missing(self._recorded)
         histories = await self._histories(target.tip if is_pruned else self._recorded)
         work = open_work(histories, tasks, target.rules.base)
         if is_pruned:
             work = self._by_recorded_ids(work)
         if self._following.branch not in ("", target.rules.base):  # what was taken stays on the former branch
             work = [each for each in work if not each.was_in]
-        edits = await self._repository.edits(changes_to_read(histories, work))
+        edits = await self._repository.read_edits(changes_to_read(histories, work))
         found = await self._search(Search(histories, work, edits, tasks, target.base_tip))
         for each in work:  # the user has undone a squash, and merged instead
             if each.id in histories.others and await self._repository.contains(target.base_tip, each.id):
@@ -59,10 +59,10 @@ class Comparer:
     async def replay(self, work: Sequence[Work]) -> Replay:
         """Apply these changes to the user's newest commit. Those that conflict are passed over."""
         base, rules = self._target.base_tip, self._target.rules
-        replay = Replay(Merged(base, await self._repository.tree(base)), [], [], [])
+        replay = Replay(TrialMerge(base, await self._repository.tree(base)), [], [], [])
         for each in work:
             result = each.change and await self._repository.apply(replay.result.commit, each.change, rules)
-            if not isinstance(result, Merged):
+            if not isinstance(result, TrialMerge):
                 replay.conflicts.append(replace(each, doubt=Doubt.CONFLICT))
             elif result.tree == replay.result.tree:
                 replay.needless.append(each)
@@ -80,9 +80,9 @@ class Comparer:
             moved, tip = await self._only_in(tip, recorded), recorded
         ours, theirs = await self._only_in(tip, base), await self._only_in(base, tip)
         records = [each for _, each in taken_records(self._tasks) if each.branch == self._target.rules.base]
-        lost = await repository.lacking(base, [each.commit for each in records])
+        lost = await repository.find_missing_from(base, [each.commit for each in records])
         named = {commit for each in records if each.commit in lost for commit in (each.merge, each.commit)}
-        others = await repository.commits(sorted(named - {each.id for each in ours}))
+        others = await repository.read_commits(sorted(named - {each.id for each in ours}))
         unsearched = []
         if not self._following.commit and ours and ours[0].parents:
             new = {each.id for each in theirs}
@@ -96,7 +96,7 @@ class Comparer:
         dropped = set[str]()
         if target.branch == TARGET:  # people commit to a target of their own
             dropped = await repository.former_commits(target.rules.base) - set(self._queue.foreign)
-        if followed not in ("", target.base_tip) and await repository.has(followed):
+        if followed not in ("", target.base_tip) and await repository.fetch_if_missing(followed):
             dropped |= {each.id for each in await self._only_in(followed, target.base_tip)}
         return dropped
 
@@ -115,7 +115,7 @@ class Comparer:
 
     async def _changes_nothing(self, probe: Probe) -> bool:
         result = await self._repository.apply(probe.commit, probe.change, self._target.rules, runs_tools=False)
-        if isinstance(result, Conflict):
+        if isinstance(result, MergeConflict):
             return False
         changed = await self._repository.changed_files(probe.commit, result.commit)
         return all(is_changelog(path) and not probe.counts_changelogs for path in changed)
@@ -138,7 +138,7 @@ class Comparer:
         """Whether the branch was rewritten. If this is just an outdated clone, it lacks the latest merge."""
         merged = {name: task for name, task in self._tasks.items() if task.state == TaskState.MERGED and not task.taken}
         if not merged:
-            return bool(self._following.commit) and not await self._repository.has(self._following.commit)
+            return bool(self._following.commit) and not await self._repository.fetch_if_missing(self._following.commit)
         name = max(merged, key=lambda each: merged[each].since_ms)
         history = await self._repository.history(self._target.tip, first_parent=False)
         merges = [each.id for each in history if each.task == name]

@@ -15,7 +15,7 @@ from cluster.agents.following.policy import decision, texts
 from cluster.agents.following.policy.decision import Comparison
 from cluster.agents.following.policy.work import Work
 from cluster.agents.following.rebuild import Rebuilt, write_target
-from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
+from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.merging.log import QueueLog, Recorded, Snapshot
 from cluster.agents.merging.messages import Messages
 from cluster.agents.merging.notes import Notes
@@ -88,7 +88,7 @@ class FollowingDriver:
         if target.base_tip or not (base := target.rules.base):
             self._warnings.clear(Problem.BASE_MISSING)
             return
-        now = shlex.quote(await self._repository.main() or "BRANCH")
+        now = shlex.quote(await self._repository.default_branch() or "BRANCH")
         why = (
             f"there is no branch {base} any more, so agents get no new commits of yours; "
             f"name the new one: `swoosh up --base {now}`"
@@ -162,12 +162,12 @@ class FollowingDriver:
             return Progress.BLOCKED
         match step:
             case decision.FastForward():
-                newest = Merged(target.base_tip, await self._repository.tree(target.base_tip))
+                newest = TrialMerge(target.base_tip, await self._repository.tree(target.base_tip))
                 if await self._has_passed(snapshot, target, newest):
                     await self._keeper.move(snapshot, target, newest.commit)
             case decision.Merge():
                 merged = await self._repository.merge(target.tip, target.base_tip, target.rules)
-                if isinstance(merged, Conflict):
+                if isinstance(merged, MergeConflict):
                     raise _CannotFollow(texts.commits_conflict(target, merged.files))
                 await self._merge(snapshot, target, merged)
             case decision.MergeCopies(work):
@@ -183,13 +183,13 @@ class FollowingDriver:
             raise _CannotFollow(texts.in_doubt(target, replay.conflicts, is_outdated=is_outdated))
         return replay
 
-    async def _has_passed(self, snapshot: Snapshot, target: Target, merged: Merged) -> bool:
+    async def _has_passed(self, snapshot: Snapshot, target: Target, merged: TrialMerge) -> bool:
         try:
             return await self._keeper.ensure_checked(snapshot, target, merged)
         except DoesNotFit as misfit:
             raise _CannotFollow(texts.commits_fail(target, str(misfit))) from None
 
-    async def _merge(self, snapshot: Snapshot, target: Target, merged: Merged) -> None:
+    async def _merge(self, snapshot: Snapshot, target: Target, merged: TrialMerge) -> None:
         if await self._has_passed(snapshot, target, merged):
             message = f"Merge {target.rules.base} into {target.branch}\n"
             commit = await self._repository.commit(merged.tree, [target.tip, target.base_tip], message)
@@ -217,7 +217,7 @@ class FollowingDriver:
             new = await write_target(repository, self._messages, snapshot, new.tip, replay.applied, check)
         if await self._keeper.read(target.rules) != target or not await self._log.still_holds(snapshot):
             return
-        await repository.pin(new.tip)
+        await repository.pin_target(new.tip)
         if repository.is_remote:  # so that any merger can finish the move
             await repository.move(rebuilt_branch(new.tip), new.tip, "")
         match await self._log.target_rebuilt(snapshot, target, new.tip, comparison.removed, new.foreign):
@@ -238,7 +238,7 @@ class FollowingDriver:
         """An ordinary amend, on which no agent has worked, is not worth a word."""
         if carried:
             self._notes.say(f"{target.branch} is rebuilt on {target.rules.base}, with {texts.names_of(carried)}")
-        refs = await self._repository.refs_with(comparison.removed)
+        refs = await self._repository.list_refs_containing(comparison.removed)
         refs = [each for each in refs if each.removeprefix("refs/heads/") != target.branch]
         if refs or (comparison.removed and target.tip != snapshot.queue.commit):
             self._warnings.event(texts.old_history(target, [f"the reflog of {target.branch}", *refs]))

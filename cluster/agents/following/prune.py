@@ -9,8 +9,15 @@ from dataclasses import dataclass
 
 from cluster.agents.following.comparison import Comparer
 from cluster.agents.following.rebuild_request import read_target
-from cluster.agents.git.branches import RECORDED, Branches
-from cluster.agents.git.old_history import HEADS, refs_of_tasks, refs_with, remote_branches_with, task_of, with_reflog
+from cluster.agents.git.branches import RECORDED_TARGET_REF, Branches
+from cluster.agents.git.old_history import (
+    HEADS,
+    list_refs_containing,
+    list_refs_with_reflog,
+    list_remote_branches_containing,
+    list_task_refs,
+    parse_task_id,
+)
 from cluster.agents.home import Home
 from cluster.agents.merging.interfaces import MergeRepository
 from swoosh.client.tasks import Seen
@@ -51,22 +58,26 @@ async def find_old_history(home: Home, repository: MergeRepository, board: Seen,
         return OldHistory({}, {}, [], [])
     submissions = {task.commit: name for name, task in board.tasks.items() if task.commit and task.is_finished}
     old = {*queue.following.removed, *queue.following.replaced, *submissions}
-    old = await repository.lacking(target.base_tip, await repository.lacking(target.tip, old))
+    old = await repository.find_missing_from(target.base_tip, await repository.find_missing_from(target.tip, old))
     removed = [each for each in queue.following.removed if each in old]
     # What the user has purged may have come with a task, whose snapshots contain none of their commits.
     tasks = {name for commit, name in submissions.items() if commit in old}
-    refs = await refs_with(branches, removed) | await refs_of_tasks(branches, tasks)
-    remote = await remote_branches_with(branches, removed)
-    holding = {task_of(each) for each in (*refs, *remote)}
+    refs = await list_refs_containing(branches, removed) | await list_task_refs(branches, tasks)
+    remote = await list_remote_branches_containing(branches, removed)
+    holding = {parse_task_id(each) for each in (*refs, *remote)}
     unfinished = [
         name
         for name, task in board.tasks.items()
         if not task.is_finished and (name in holding or task.state == TaskState.CLAIMED)
     ]
     return OldHistory(
-        refs={name: commit for name, commit in refs.items() if task_of(name) not in unfinished},
-        remote_branches={name: commit for name, commit in remote.items() if task_of(name) not in unfinished},
-        reflogs=[each for each in await with_reflog(branches, RECORDED, f"{HEADS}swoosh") if old and each not in refs],
+        refs={name: commit for name, commit in refs.items() if parse_task_id(name) not in unfinished},
+        remote_branches={name: commit for name, commit in remote.items() if parse_task_id(name) not in unfinished},
+        reflogs=[
+            each
+            for each in await list_refs_with_reflog(branches, RECORDED_TARGET_REF, f"{HEADS}swoosh")
+            if old and each not in refs
+        ],
         unfinished=unfinished,
     )
 

@@ -39,7 +39,7 @@ async def write_target(
     tip, foreign, merges = base, [], []
     for work, tree in applied:
         assert work.commit, "it could not have been applied otherwise"
-        (original,) = await repository.commits(work.commit.parents[-1:]) if work.task else [work.commit]
+        (original,) = await repository.read_commits(work.commit.parents[-1:]) if work.task else [work.commit]
         copy = await carried_commit(repository, original, tree, tip)
         if not work.task:
             foreign.append(tip := copy)
@@ -65,6 +65,6 @@ async def _is_as_approved(repository: MergeRepository, work: Work, task: BoardTa
         return False
     if work.commit.id == work.id:
         return True
-    known = [await repository.change_id(each.change) for each in await repository.commits([work.id])]
-    change = await repository.change_id(work.commit.change)
+    known = [await repository.compute_change_id(each.change) for each in await repository.read_commits([work.id])]
+    change = await repository.compute_change_id(work.commit.change)
     return change in known if known else change == task.change

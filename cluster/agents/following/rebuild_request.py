@@ -13,7 +13,7 @@ from cluster.agents.policy.merging.problems import full_text
 from cluster.agents.policy.merging.target import TARGET, Target
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.text import listed, one_line
-from cluster.agents.steps import refused_by
+from cluster.agents.steps import is_refused_by
 from swoosh import limits
 from swoosh.client import Accepted, Board
 from swoosh.state import RebuildAnswer, RebuildChoice, TaskRules
@@ -59,7 +59,9 @@ async def read_target(repository: MergeRepository, rules: TaskRules) -> Target:
     branch = rules.target or TARGET
     tips = await repository.tips(branch, *filter(None, [rules.base]))
     if missing := [name or "for agents to begin on" for name in (branch, rules.base) if name not in tips]:
-        raise ValueError(f"{repository.place} has no branch {missing[0]}; run `swoosh up` in the project's repository")
+        raise ValueError(
+            f"{repository.location} has no branch {missing[0]}; run `swoosh up` in the project's repository"
+        )
     return Target(branch, tips[branch], tips[rules.base], rules)
 
 
@@ -107,5 +109,5 @@ async def _record(board: Board, answers: Sequence[RebuildAnswer]) -> None:
         outcome = await board.request_rebuild((await board.read_with_queue())[1], answers)
         if isinstance(outcome, Accepted):
             return
-        if not (tries_left and refused_by(outcome, "following_unchanged")):
+        if not (tries_left and is_refused_by(outcome, "following_unchanged")):
             raise ValueError(why_not(outcome))

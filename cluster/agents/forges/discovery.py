@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from cluster.agents.credentials import HELD, GitLogin
+from cluster.agents.credentials import CREDENTIALS, GitLogin
 from cluster.agents.forges.address import parse_remote
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeAddress
 from cluster.agents.forges.policy.items import Repository
@@ -16,7 +16,7 @@ from cluster.agents.forges.ssh_aliases import find_forge_behind
 from cluster.agents.forges.tokens import NamedBy, NoToken, Token, Tokens
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.git.remote import Away, NotPushed, Update
+from cluster.agents.git.remote import GitRemoteUnavailable, NotPushed, RefUpdate
 from cluster.agents.policy.submissions.pushes import SECRETS_ONLY
 from cluster.agents.policy.text import one_line
 from cluster.runtime.clock import Clock, within
@@ -87,7 +87,7 @@ class Connection:
     @property
     def git_uses_token(self) -> bool:
         """Whether git has no credentials of its own for the remote."""
-        return self.remote.git_folder in HELD.logins
+        return self.remote.git_folder in CREDENTIALS.logins
 
 
 async def connect(
@@ -123,8 +123,8 @@ async def connect(
 
     async def use(current: Token) -> None:
         """Git erases a stored password that the remote has refused, and may need the token from then on."""
-        if fits_git and (remote.git_folder in HELD.logins or not await _has_credentials(remote, url)):
-            HELD.logins[remote.git_folder] = GitLogin(url, FORGES[address.kind].git_user, current.value)
+        if fits_git and (remote.git_folder in CREDENTIALS.logins or not await _has_credentials(remote, url)):
+            CREDENTIALS.logins[remote.git_folder] = GitLogin(url, FORGES[address.kind].git_user, current.value)
 
     async def renewed() -> str:
         nonlocal token
@@ -137,7 +137,7 @@ async def connect(
 
     await use(token)
     if fits_git:
-        HELD.renewals[remote.git_folder] = renewed
+        CREDENTIALS.renewals[remote.git_folder] = renewed
     return Connection(remote, address, forge_of(address, renewed, clock), token.origin, renewed)
 
 
@@ -168,15 +168,15 @@ async def check_push(connection: Connection, base: str, clock: Clock) -> None:
     """
     name, branches = connection.remote.name, connection.remote.branches
     try:
-        base = base or await within(clock, GIT_SECONDS, branches.main())
+        base = base or await within(clock, GIT_SECONDS, branches.default_branch())
         if tip := await within(clock, GIT_SECONDS * 10, branches.tip(base)):
-            pushing = branches.shared.push([Update("refs/heads/swoosh/tasks/_", tip)], SECRETS_ONLY, "--dry-run")
+            pushing = branches.shared.push([RefUpdate("refs/heads/swoosh/tasks/_", tip)], SECRETS_ONLY, "--dry-run")
             await within(clock, GIT_SECONDS, pushing)
             return
     except (GitError, TimeoutError) as error:
         said = one_line(str(error))
         if not isinstance(error, NotPushed):
-            raise Away(f"the remote {name} does not answer ({said}); try again when it does") from None
+            raise GitRemoteUnavailable(f"the remote {name} does not answer ({said}); try again when it does") from None
         whose = f"the token from {connection.token_origin}" if connection.git_uses_token else "its own credentials"
         raise GitError(f"git may not push to {name} with {whose} ({said}); give them write access") from None
     raise GitError(

@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from cluster.agents.credentials import HELD
+from cluster.agents.credentials import CREDENTIALS
 from cluster.agents.forges.forge_type import ForgeType
 from cluster.agents.forges.programs import printed_by
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
@@ -48,7 +48,7 @@ class Tokens:
         self._file, self._clock = file, clock
         self._in_file = ""
         if file and file.is_file():
-            HELD.files.add(file.absolute())
+            CREDENTIALS.files.add(file.absolute())
 
     async def find(self, kind: ForgeKind, host: str, named_by: NamedBy) -> Token:
         """The token for a host as it is now, since a file or a login may have been renewed.
@@ -67,7 +67,7 @@ class Tokens:
             raise NoToken(_advice(forge, host, named_by))
         if not (token.value.isascii() and token.value.isprintable()) or " " in token.value:
             raise NoToken(f"{token.origin} has more than a token; put only the token there, on one line")
-        HELD.add(token.value)
+        CREDENTIALS.add(token.value)
         return token
 
     def read_file(self) -> Token:
@@ -105,7 +105,7 @@ class Tokens:
 
 def guard_tokens() -> None:
     """From now on, keep the tokens of all forges from the programs that this process starts."""
-    HELD.guard(TOKEN_VARIABLES)
+    CREDENTIALS.guard(TOKEN_VARIABLES)
 
 
 def _in_variables(forge: ForgeType, host: str, named_by: NamedBy) -> Iterator[Token]:
@@ -113,7 +113,7 @@ def _in_variables(forge: ForgeType, host: str, named_by: NamedBy) -> Iterator[To
     names, meant_for = forge.variables_for(host, _host_in(*forge.host_variables))
     if meant_for == host or (meant_for is None and named_by is NamedBy.USER):
         for name in names:
-            if value := (HELD.variables.get(name) or os.environ.get(name, "")).strip():
+            if value := (CREDENTIALS.variables.get(name) or os.environ.get(name, "")).strip():
                 yield Token(value, name)
 
 

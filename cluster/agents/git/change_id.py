@@ -1,7 +1,7 @@
-"""The id of a change: a hash of its paths, modes, changed lines and three lines of context.
+"""Computes the id of a change: a hash of its paths, modes, changed lines and three lines of context.
 
-Unlike `git patch-id`, it is exact about white space and modes on every version of git. It depends on no line number,
-setting or attribute. Receipts keep these hashes for good, so what is hashed must never change.
+Unlike `git patch-id`, the id is sensitive to white space and file modes on every version of git. It does not depend on
+line numbers, settings or attributes. Receipts store these hashes permanently, so what is hashed must never change.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ _HEADER = re.compile(rb"[0-9a-f]{40,64}\n")
 _PIECE_BYTES = 1 << 16
 _PAIRS_AT_ONCE = 500
 
-Pair = tuple[str, str]
-"""The full names of two commits: the one before a change, and the one after it."""
+CommitPair = tuple[str, str]
+"""The full ids of two commits: the one before a change, and the one after it."""
 
 
-class Fingerprint(NamedTuple):
-    """The id of a change, and hashes of its parts, which tell in what way another change differs.
+class ChangeFingerprint(NamedTuple):
+    """The id of a change, and hashes of its parts that show how another change differs from it.
 
     ``lines`` covers paths, modes and changed lines, without context or order. ``old_files`` covers the whole files as
     they were before the change.
@@ -44,44 +44,44 @@ class Fingerprint(NamedTuple):
     old_files: str
 
 
-async def change_id(git: Git, base: str, commit: str) -> str:
-    """The id of the change from one commit to another, as 64 hex digits. Raises GitError."""
+async def compute_change_id(git: Git, base: str, commit: str) -> str:
+    """Return the id of the change from one commit to another, as 64 hex digits. Raise GitError if git fails."""
     if not (is_commit(base) and is_commit(commit)):
         base, commit = (await git("rev-parse", f"{base}^{{commit}}", f"{commit}^{{commit}}")).split()
-    return (await fingerprints(git, [(base, commit)]))[0].id
+    return (await compute_fingerprints(git, [(base, commit)]))[0].id
 
 
-async def fingerprints(git: Git, pairs: Sequence[Pair]) -> list[Fingerprint]:
-    """The fingerprint of each change. Raises GitError."""
+async def compute_fingerprints(git: Git, pairs: Sequence[CommitPair]) -> list[ChangeFingerprint]:
+    """Return the fingerprint of the change between each pair of commits. Raise GitError if git fails."""
     return await _hash_diffs(git, pairs, _PATCH)
 
 
-async def path_hashes(git: Git, pairs: Sequence[Pair]) -> list[str]:
-    """Only ``Fingerprint.paths`` of each change, for which no file has to be read. Raises GitError."""
+async def compute_path_hashes(git: Git, pairs: Sequence[CommitPair]) -> list[str]:
+    """Return the hash of each change's paths, without reading any file. Raise GitError if git fails."""
     return [each.paths for each in await _hash_diffs(git, pairs, ("--raw",))]
 
 
-async def _hash_diffs(git: Git, pairs: Sequence[Pair], options: Sequence[str]) -> list[Fingerprint]:
-    found: list[Fingerprint] = []
+async def _hash_diffs(git: Git, pairs: Sequence[CommitPair], options: Sequence[str]) -> list[ChangeFingerprint]:
+    fingerprints: list[ChangeFingerprint] = []
     for first in range(0, len(pairs), _PAIRS_AT_ONCE):
-        some = pairs[first : first + _PAIRS_AT_ONCE]
-        asked = "".join(f"{commit} {base}\n" for base, commit in some)
+        batch = pairs[first : first + _PAIRS_AT_ONCE]
+        request = "".join(f"{commit} {base}\n" for base, commit in batch)
         with TemporaryFile() as diffs:
-            await git.having(**_VARIABLES).write_to(diffs, *_DIFF, *options, send=asked)
-            found += _read(diffs)
-        if len(found) != first + len(some):
+            await git.with_variables(**_VARIABLES).run_into_file(diffs, *_DIFF, *options, send=request)
+            fingerprints += _read_fingerprints(diffs)
+        if len(fingerprints) != first + len(batch):
             raise GitError("git diff-tree: a commit is missing or damaged; `git fsck` says which")
-    return found
+    return fingerprints
 
 
-def _read(diffs: IO[bytes]) -> list[Fingerprint]:
-    """The fingerprint of each diff. Neither a diff nor one of its lines has to fit into memory."""
-    changes: list[_Hashes] = []
+def _read_fingerprints(diffs: IO[bytes]) -> list[ChangeFingerprint]:
+    """Return the fingerprint of each diff in the file. Neither a diff nor one of its lines has to fit into memory."""
+    changes: list[_ChangeHasher] = []
     in_hunk = False
     while start := diffs.readline(_PIECE_BYTES):
-        line = _pieces(start, diffs)
+        line = _read_line_in_pieces(start, diffs)
         if _HEADER.fullmatch(start):
-            changes.append(_Hashes())
+            changes.append(_ChangeHasher())
             in_hunk = False
         elif start.startswith(b":"):
             changes[-1].add_file(b"".join(line))
@@ -93,21 +93,21 @@ def _read(diffs: IO[bytes]) -> list[Fingerprint]:
             in_hunk = True
         elif in_hunk:
             changes[-1].add_line(line, is_changed=start.startswith((b"+", b"-")))
-        for _ in line:  # skip what is left of it
+        for _ in line:  # skip the rest of the line
             pass
     return [each.finish() for each in changes]
 
 
-def _pieces(start: bytes, file: IO[bytes]) -> Iterator[bytes]:
-    """The line that begins with ``start``, whose rest is still in the file."""
+def _read_line_in_pieces(start: bytes, file: IO[bytes]) -> Iterator[bytes]:
+    """Yield a line in pieces: first ``start``, and then the rest of the line from the file."""
     piece = start
     while piece:
         yield piece
         piece = b"" if piece.endswith(b"\n") else file.readline(_PIECE_BYTES)
 
 
-class _Hashes:
-    """The hashes of one change, while its diff is read."""
+class _ChangeHasher:
+    """Computes the hashes of one change while its diff is read."""
 
     def __init__(self) -> None:
         self._id, self._paths = IncrementalDigest("change"), IncrementalDigest("change-paths")
@@ -116,8 +116,8 @@ class _Hashes:
         """The sum of the hashes of the current file's changed lines, which does not depend on their order."""
 
     def add_file(self, entry: bytes) -> None:
-        about, _, path = entry.partition(b"\t")
-        old_mode, new_mode, old_object, *_ = about.split()
+        metadata, _, path = entry.partition(b"\t")
+        old_mode, new_mode, old_object, *_ = metadata.split()
         self._id.add(b" ".join((old_mode, new_mode, path)))
         self._lines.add(b" ".join((old_mode, new_mode, path)))
         self._paths.add(path)
@@ -138,14 +138,14 @@ class _Hashes:
         if is_changed:
             self._changed += int(line.hex(), 16)
 
-    def finish(self) -> Fingerprint:
+    def finish(self) -> ChangeFingerprint:
         self._end_patch()
-        return Fingerprint(self._id.hex(), self._paths.hex(), self._lines.hex(), self._old_files.hex())
+        return ChangeFingerprint(self._id.hex(), self._paths.hex(), self._lines.hex(), self._old_files.hex())
 
     def _end_patch(self) -> None:
         self._lines.add(b"%x\n" % self._changed)
         self._changed = 0
 
 
-NO_CHANGE = _Hashes().finish().id
-"""The id of a change that changes no file."""
+EMPTY_CHANGE_ID = _ChangeHasher().finish().id
+"""The id of a change that touches no file."""

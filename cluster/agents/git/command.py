@@ -1,7 +1,7 @@
 """Runs the ``git`` program, in the user's repository or in a workspace.
 
-``cluster.worker.repository`` reads repositories that are not trusted; here the user's own settings, hooks and
-credentials apply. A command never asks questions, has a time limit, and is stopped when its caller is cancelled.
+The user's own settings, hooks and credentials apply here. For repositories that are not trusted, see
+``cluster.worker.repository``. A command never prompts, has a time limit, and is stopped when its caller is cancelled.
 """
 
 from __future__ import annotations
@@ -15,22 +15,24 @@ from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile, gettempdir
 from typing import IO
 
-from cluster.agents.credentials import HELD
+from cluster.agents.credentials import CREDENTIALS
 from cluster.agents.interfaces import RepositoryError
 from cluster.runtime.children import ChildProcess, ProcessGroup, StopMethod
 from cluster.runtime.clock import SystemClock, within
 
-QUIET = {"GIT_TERMINAL_PROMPT": "0", "GIT_EDITOR": "true", "LC_ALL": "C.UTF-8", "LANGUAGE": ""}
-"""Git's messages are in English, and hooks can print any character."""
-SECONDS = {"ls-remote": 60.0, "commit": 1_800.0}
+NON_INTERACTIVE_VARIABLES = {"GIT_TERMINAL_PROMPT": "0", "GIT_EDITOR": "true", "LC_ALL": "C.UTF-8", "LANGUAGE": ""}
+"""These variables keep git from prompting. Its messages are in English, and hooks can print any character."""
+TIMEOUT_SECONDS = {"ls-remote": 60.0, "commit": 1_800.0}
 SECONDS_MAX = 3_600.0
-"""How long a command may take, by its name: a remote may be dead, and a hook may hang. The other commands get an hour,
-because they may transfer or check out many files."""
-_ELSEWHERE = re.compile(
+"""The time limit of a command, by its name, since a remote may be down and a hook may hang.
+
+All other commands get an hour, because they may transfer or check out many files.
+"""
+_LOCATION_VARIABLES = re.compile(
     r"GIT_(?:DIR|COMMON_DIR|(?:IMPLICIT_)?WORK_TREE|INDEX_FILE|PREFIX|INTERNAL_SUPER_PREFIX|NAMESPACE|GRAFT_FILE"
     r"|SHALLOW_FILE|OBJECT_DIRECTORY|ALTERNATE_OBJECT_DIRECTORIES|QUARANTINE_PATH|REFLOG_ACTION|CONFIG)"
 )
-"""Variables with which git tells its hooks and aliases where they run. Passed on, they would name the wrong place."""
+"""The variables that tell git's hooks and aliases their repository. If inherited, they would name the wrong one."""
 _SETTINGS = {
     "core.filesRefLockTimeout": "10000",  # in milliseconds; many agents and the user's `git gc` change refs at once
     "core.fsmonitor": "false",  # it would leave a daemon for each workspace
@@ -38,43 +40,44 @@ _SETTINGS = {
     "core.packedRefsTimeout": "10000",
     "core.safecrlf": "false",
     "fetch.recurseSubmodules": "false",
-    "gc.worktreePruneExpire": "never",  # the disk with a person's worktree may be away
-    "http.lowSpeedLimit": "1",  # a connection on which nothing comes any more is dead
+    "gc.worktreePruneExpire": "never",  # the disk with a person's worktree may be unmounted
+    "http.lowSpeedLimit": "1",  # a connection that delivers no more data is dead
     "http.lowSpeedTime": "300",
     "log.showSignature": "false",
     "merge.verifySignatures": "false",
     "push.followTags": "false",
     "push.gpgSign": "false",
     "push.recurseSubmodules": "no",
-    "rerere.enabled": "false",  # it may resolve conflicts, and then no file has one although the merge has failed
-    "safe.bareRepository": "all",  # git counts the git folder as one
+    # rerere may resolve all conflicts, so that a merge fails without any conflicted file
+    "rerere.enabled": "false",
+    "safe.bareRepository": "all",  # git treats the git folder as a bare repository
     "status.showUntrackedFiles": "normal",
     "submodule.recurse": "false",
 }
-"""Overrides for settings of the user with which our commands would fail or do something else."""
-_CONFIGURED = tuple(word for name, value in _SETTINGS.items() for word in ("-c", f"{name}={value}"))
-_SAID_CHARS = 2_000
-AGENTS_AT = "@swoosh.invalid"
+"""These override settings of the user that would make SWOOSH's git commands fail or behave differently."""
+_SETTING_OPTIONS = tuple(word for name, value in _SETTINGS.items() for word in ("-c", f"{name}={value}"))
+_MESSAGE_CHARS_MAX = 2_000
+AGENT_EMAIL_SUFFIX = "@swoosh.invalid"
 """The end of the e-mail address of agents and mergers in their commits."""
-MERGER = "swoosh"
+MERGER_NAME = "swoosh"
 """The name in the commits of mergers."""
-_HALF_MADE, _TRIES = "failed to read worktrees/", 20
-"""Git fails with this message while another process is making or deleting a worktree. The command is then repeated."""
+_WORKTREE_RACE_MESSAGE, _TRIES = "failed to read worktrees/", 20
+"""Git fails with this message while another process creates or deletes a worktree. The command is then retried."""
 
 
 class GitError(RepositoryError):
-    """A git command failed. The text has git's own message."""
+    """A git command failed. The message includes git's own error."""
 
 
 @dataclass(frozen=True, slots=True)
 class Git:
-    """Runs git commands in one place: ``await Git(folder)("status")``.
+    """Runs git commands in one repository: ``await Git(folder)("status")``.
 
     Attributes:
-        folder: the top of a working tree, or a git folder. If it is neither, git does not look in the folders above.
+        folder: the top of a working tree, or a git folder. If it is neither, git does not search the parent folders.
         wrapper: the command that starts git, such as a sandbox.
         variables: environment variables for every command.
-        keeps_terminal: whether a program that git starts, such as one that signs, can ask at the user's terminal.
+        keeps_terminal: whether a program that git starts, such as one that signs, can prompt at the user's terminal.
     """
 
     folder: Path
@@ -82,155 +85,160 @@ class Git:
     variables: Mapping[str, str] = field(default_factory=dict)
     keeps_terminal: bool = False
 
-    async def __call__(self, *words: str, send: str = "", **variables: str) -> str:
-        """Run ``git WORDS`` with ``send`` as its standard input. Returns its output without the last line feed.
+    async def __call__(self, *arguments: str, send: str = "", **variables: str) -> str:
+        """Run git with ``send`` as its standard input, and return its output without trailing line feeds.
 
-        Bytes that are no UTF-8 are kept as in ``os.fsdecode``, so every file name can be passed back to git.
+        Bytes that are not UTF-8 are preserved as in ``os.fsdecode``, so every file name can be passed back to git.
 
         Raises:
-            GitError: it failed.
+            GitError: the command failed.
         """
-        code, printed, said = await _run(self.having(**variables), words, send)
+        code, stdout, stderr = await _run_git(self.with_variables(**variables), arguments, send)
         if code:
-            raise _failure(words, code, said or printed)
-        return printed.rstrip("\n")
+            raise _make_error(arguments, code, stderr or stdout)
+        return stdout.rstrip("\n")
 
-    async def answer(self, *words: str, send: str = "") -> tuple[bool, str]:
-        """Yes or no, and the output, of a command that says no by ending with 1.
-
-        Raises:
-            GitError: it failed. Git may also end with 1 after it has reported an error, such as a damaged commit.
-        """
-        code, printed, said = await _run(self, words, send)
-        if code not in (0, 1) or (code and re.search(r"(?m)^(?:error|fatal):", said)):
-            raise _failure(words, code, said)
-        return not code, printed.rstrip("\n")
-
-    async def write_to(self, file: IO[bytes], *words: str, send: str = "") -> None:
-        """Run a command whose output may be too large for memory. Read it from ``file``, a new temporary file.
+    async def run_test(self, *arguments: str, send: str = "") -> tuple[bool, str]:
+        """Run a command that exits with 0 for yes and 1 for no. Return that answer and the command's output.
 
         Raises:
-            GitError: it failed.
+            GitError: the command failed. That includes exit code 1 after an error message, as for a damaged commit.
         """
-        code, said = await _run_into(file, self, words, send)
+        code, stdout, stderr = await _run_git(self, arguments, send)
+        if code not in (0, 1) or (code and re.search(r"(?m)^(?:error|fatal):", stderr)):
+            raise _make_error(arguments, code, stderr)
+        return not code, stdout.rstrip("\n")
+
+    async def run_into_file(self, file: IO[bytes], *arguments: str, send: str = "") -> None:
+        """Run a command whose output may be too large for memory.
+
+        The output goes to ``file``, which must be a new temporary file, and which is then rewound for reading.
+
+        Raises:
+            GitError: the command failed.
+        """
+        code, stderr = await _run_git_into_file(file, self, arguments, send)
         if code:
-            raise _failure(words, code, said)
+            raise _make_error(arguments, code, stderr)
         os.lseek(file.fileno(), 0, os.SEEK_SET)
 
-    async def blobs(self, objects: Iterable[str]) -> list[bytes]:
-        """The exact content of these objects.
+    async def read_blobs(self, objects: Iterable[str]) -> list[bytes]:
+        """Return the exact content of these git objects.
 
         Raises:
-            GitError: one is missing.
+            GitError: an object is missing.
         """
-        words = ("cat-file", "--batch")
-        code, printed, said = await _run(self, words, "".join(f"{each}\n" for each in objects))
-        output, start, found = printed.encode(errors="surrogateescape"), 0, []
+        arguments = ("cat-file", "--batch")
+        code, stdout, stderr = await _run_git(self, arguments, "".join(f"{each}\n" for each in objects))
+        output, start, contents = stdout.encode(errors="surrogateescape"), 0, []
         while code or start < len(output):
             end = output.find(b"\n", start)
             header = output[start:end]
             if code or not (size := header.rpartition(b" ")[2]).isdigit():
-                raise _failure(words, code, said or header.decode(errors="replace"))
+                raise _make_error(arguments, code, stderr or header.decode(errors="replace"))
             start = end + 1 + int(size) + 1
-            found.append(output[end + 1 : start - 1])
-        return found
+            contents.append(output[end + 1 : start - 1])
+        return contents
 
-    async def succeeds(self, *words: str) -> bool:
-        """Whether ``git WORDS`` ends with 0, for commands that answer a question by their exit code."""
-        return not (await _run(self, words, ""))[0]
+    async def succeeds(self, *arguments: str) -> bool:
+        """Run a git command, and return whether it exits with 0."""
+        return not (await _run_git(self, arguments, ""))[0]
 
-    async def entries(self, *words: str, send: str = "") -> list[str]:
-        """The output of a command that ends each entry with a zero byte, as ``-z`` asks for."""
-        return (await self(*words, send=send)).split("\0")[:-1]
+    async def read_entries(self, *arguments: str, send: str = "") -> list[str]:
+        """Run a command that ends each entry of its output with a NUL byte (``-z``), and return the entries."""
+        return (await self(*arguments, send=send)).split("\0")[:-1]
 
     async def resolve(self, revision: str) -> str | None:
-        """The object that a revision names, or None if there is no such revision."""
-        code, printed, _ = await _run(self, ("rev-parse", "--quiet", "--verify", "--end-of-options", revision), "")
-        return None if code else printed.strip()
+        """Return the id of the object that a revision names, or None if there is no such revision."""
+        code, stdout, _ = await _run_git(self, ("rev-parse", "--quiet", "--verify", "--end-of-options", revision), "")
+        return None if code else stdout.strip()
 
-    async def own_folder(self) -> Path:
-        """The git folder that has HEAD and the index."""
+    async def find_git_folder(self) -> Path:
+        """Return the git folder that contains HEAD and the index."""
         usual = self.folder / self.variables.get("GIT_DIR", ".git")
         return usual if (usual / "HEAD").is_file() else self.folder / await self("rev-parse", "--git-dir")
 
-    def having(self, **variables: str) -> Git:
-        """The same with further environment variables."""
+    def with_variables(self, **variables: str) -> Git:
+        """Return a copy that also sets these environment variables."""
         return replace(self, variables={**self.variables, **variables})
 
-    def at(self, folder: Path) -> Git:
-        """The same for another repository, such as a submodule."""
-        kept = {name: value for name, value in self.variables.items() if not _ELSEWHERE.fullmatch(name)}
-        return Git(folder, self.wrapper, kept)
+    def for_repository(self, folder: Path) -> Git:
+        """Return a copy that runs in another repository, such as a submodule."""
+        variables = {name: value for name, value in self.variables.items() if not _LOCATION_VARIABLES.fullmatch(name)}
+        return Git(folder, self.wrapper, variables)
 
 
-async def git(where: Path, *words: str, send: str = "", **variables: str) -> str:
-    """Run one command in ``where``, as ``Git`` does.
+async def git(folder: Path, *arguments: str, send: str = "", **variables: str) -> str:
+    """Run one git command in ``folder``, and return its output. See ``Git.__call__``.
 
     Raises:
-        GitError: it failed.
+        GitError: the command failed.
     """
-    return await Git(where)(*words, send=send, **variables)
+    return await Git(folder)(*arguments, send=send, **variables)
 
 
-async def succeeds(where: Path, *words: str) -> bool:
-    """Whether ``git WORDS`` ends with 0 in ``where``."""
-    return await Git(where).succeeds(*words)
+async def git_succeeds(folder: Path, *arguments: str) -> bool:
+    """Run a git command in ``folder``, and return whether it exits with 0."""
+    return await Git(folder).succeeds(*arguments)
 
 
 @contextmanager
 def temporary_folder(git_folder: Path) -> Iterator[Path]:
-    """An empty folder that no sandboxed command can write. If this process is killed, `git gc` deletes it later."""
+    """Yield an empty folder that no sandboxed command can write to.
+
+    If this process is killed, `git gc` deletes the folder later.
+    """
     with TemporaryDirectory(prefix="tmp_swoosh-", dir=git_folder / "objects") as folder:
         yield Path(folder)
 
 
-def zero_ended(entries: Iterable[str]) -> str:
-    """The input for a command with ``-z --stdin``."""
+def join_nul_terminated(entries: Iterable[str]) -> str:
+    """Join entries into the input for a command with ``-z --stdin``."""
     return "".join(f"{entry}\0" for entry in entries)
 
 
-def signing_as(name: str, **settings: str) -> dict[str, str]:
-    """Environment variables that make ``name`` the author and committer, so the user's identity is not needed.
+def author_variables(name: str, **settings: str) -> dict[str, str]:
+    """Return environment variables that make ``name`` the author and committer, in place of the user.
 
-    They also set three things: commits are not signed, they are on the disk before git ends, and a rebase moves no
+    They also set three things: commits are not signed, they are on the disk before git exits, and a rebase moves no
     other branches. ``settings`` are further git settings.
     """
-    who = {"NAME": name, "EMAIL": f"{name}{AGENTS_AT}"}
-    signed = {f"GIT_{role}_{what}": value for role in ("AUTHOR", "COMMITTER") for what, value in who.items()}
+    identity = {"NAME": name, "EMAIL": f"{name}{AGENT_EMAIL_SUFFIX}"}
+    variables = {f"GIT_{role}_{part}": value for role in ("AUTHOR", "COMMITTER") for part, value in identity.items()}
     settings = {"commit.gpgsign": "false", "core.fsync": "committed", "rebase.updateRefs": "false", **settings}
     first = int(os.environ.get("GIT_CONFIG_COUNT") or 0)
     for number, (key, value) in enumerate(settings.items(), first):
-        signed |= {f"GIT_CONFIG_KEY_{number}": key, f"GIT_CONFIG_VALUE_{number}": value}
-    return {**signed, "GIT_CONFIG_COUNT": str(first + len(settings))}
+        variables |= {f"GIT_CONFIG_KEY_{number}": key, f"GIT_CONFIG_VALUE_{number}": value}
+    return {**variables, "GIT_CONFIG_COUNT": str(first + len(settings))}
 
 
-def inherited() -> dict[str, str]:
-    """The environment of this process, without the variables that would point git to another repository."""
-    return {name: value for name, value in os.environ.items() if not _ELSEWHERE.fullmatch(name)}
+def inherited_environment() -> dict[str, str]:
+    """Return the environment of this process, without the variables that would point git to another repository."""
+    return {name: value for name, value in os.environ.items() if not _LOCATION_VARIABLES.fullmatch(name)}
 
 
-async def _run(git: Git, words: tuple[str, ...], send: str) -> tuple[int, str, str]:
-    """Exit code, output and messages."""
-    with _starting(git, words), TemporaryFile() as printed:
-        code, said = await _run_into(printed, git, words, send)
-        return code, _text(printed, "surrogateescape"), said
+async def _run_git(git: Git, arguments: tuple[str, ...], send: str) -> tuple[int, str, str]:
+    """Run git, and return its exit code, standard output and standard error."""
+    with _explain_start_errors(git, arguments), TemporaryFile() as stdout:
+        code, stderr = await _run_git_into_file(stdout, git, arguments, send)
+        return code, _read_text(stdout, "surrogateescape"), stderr
 
 
-async def _run_into(printed: IO[bytes], git: Git, words: tuple[str, ...], send: str) -> tuple[int, str]:
-    """Exit code and messages."""
-    with _starting(git, words):
+async def _run_git_into_file(stdout: IO[bytes], git: Git, arguments: tuple[str, ...], send: str) -> tuple[int, str]:
+    """Run git with its output going to the file ``stdout``. Return its exit code and standard error."""
+    with _explain_start_errors(git, arguments):
         for _ in range(_TRIES - 1):
-            code, said = await _start_and_wait(printed, git, words, send)
-            if not code or _HALF_MADE not in said:
-                return code, said
-            os.ftruncate(printed.fileno(), 0)  # git has written to the descriptor, which the file object does not know
-            os.lseek(printed.fileno(), 0, os.SEEK_SET)
-        return await _start_and_wait(printed, git, words, send)
+            code, stderr = await _start_and_wait(stdout, git, arguments, send)
+            if not code or _WORKTREE_RACE_MESSAGE not in stderr:
+                return code, stderr
+            os.ftruncate(stdout.fileno(), 0)  # git has written to the descriptor, bypassing the file object
+            os.lseek(stdout.fileno(), 0, os.SEEK_SET)
+        return await _start_and_wait(stdout, git, arguments, send)
 
 
 @contextmanager
-def _starting(git: Git, words: tuple[str, ...]) -> Iterator[None]:
-    """Turns an OSError into a GitError that says why the command could not be started."""
+def _explain_start_errors(git: Git, arguments: tuple[str, ...]) -> Iterator[None]:
+    """Turn an OSError into a GitError that says why the command could not be started."""
     try:
         yield
     except OSError as error:
@@ -238,49 +246,55 @@ def _starting(git: Git, words: tuple[str, ...]) -> Iterator[None]:
             raise GitError(f"{git.folder} is no folder") from None
         if isinstance(error, FileNotFoundError) and error.filename == "git":
             raise GitError("git is not installed; install it and try again") from None
-        raise GitError(f"git {_name(words)} could not be started: {error}") from None
+        raise GitError(f"git {_command_name(arguments)} could not be started: {error}") from None
 
 
-async def _start_and_wait(printed: IO[bytes], git: Git, words: tuple[str, ...], send: str) -> tuple[int, str]:
-    variables = {**inherited(), **QUIET, "GIT_CEILING_DIRECTORIES": str(git.folder.parent), **git.variables}
-    login, secret = HELD.for_git(git.folder, _name(words))
-    clock, seconds = SystemClock(), SECONDS.get(_name(words), SECONDS_MAX)
-    # Files instead of pipes: a program that a hook leaves running would hold a pipe open.
-    with TemporaryFile() as asked, TemporaryFile() as said:
-        asked.write(send.encode(errors="surrogateescape"))
-        asked.seek(0)
+async def _start_and_wait(stdout: IO[bytes], git: Git, arguments: tuple[str, ...], send: str) -> tuple[int, str]:
+    variables = {
+        **inherited_environment(),
+        **NON_INTERACTIVE_VARIABLES,
+        "GIT_CEILING_DIRECTORIES": str(git.folder.parent),
+        **git.variables,
+    }
+    login, secret = CREDENTIALS.git_login_options(git.folder, _command_name(arguments))
+    clock, seconds = SystemClock(), TIMEOUT_SECONDS.get(_command_name(arguments), SECONDS_MAX)
+    # Use files instead of pipes, because a program that a hook leaves running would hold a pipe open.
+    with TemporaryFile() as stdin, TemporaryFile() as stderr:
+        stdin.write(send.encode(errors="surrogateescape"))
+        stdin.seek(0)
         child = ChildProcess(
-            (*git.wrapper, "git", *_CONFIGURED, *login, *words),
+            (*git.wrapper, "git", *_SETTING_OPTIONS, *login, *arguments),
             folder=git.folder,
             environment=variables | secret,
-            stdin=asked,
-            stdout=printed,
-            stderr=said,
+            stdin=stdin,
+            stdout=stdout,
+            stderr=stderr,
             group=ProcessGroup.INHERITED if git.keeps_terminal else ProcessGroup.OWN_SESSION,
         )
-        # SIGTERM lets git and its hooks tidy up, so that nothing changes after this.
+        # SIGTERM lets git and its hooks clean up, so that nothing changes after this block.
         async with child.running(StopMethod.TERMINATE_GROUP) as process:
             try:
                 code = await within(clock, seconds, process.wait())
             except TimeoutError:
-                raise GitError(
-                    f"git {_name(words)} was stopped after {seconds:g} s; {_text(said)[-_SAID_CHARS:]}".strip("; \n")
-                ) from None
-        if code > 1 and not _text(said) and not os.fstatvfs(said.fileno()).f_bavail:  # git could not say why
-            raise GitError(f"git {_name(words)}: the disk of {gettempdir()} is full; free some disk space")
-        return code, _text(said)
+                output = _read_text(stderr)[-_MESSAGE_CHARS_MAX:]
+                message = f"git {_command_name(arguments)} was stopped after {seconds:g} s; {output}"
+                raise GitError(message.strip("; \n")) from None
+        # git could not write its error
+        if code > 1 and not _read_text(stderr) and not os.fstatvfs(stderr.fileno()).f_bavail:
+            raise GitError(f"git {_command_name(arguments)}: the disk of {gettempdir()} is full; free some disk space")
+        return code, _read_text(stderr)
 
 
-def _failure(words: tuple[str, ...], code: int, said: str) -> GitError:
-    why = said.strip()[-_SAID_CHARS:] or f"ended with {code}"
-    return GitError(f"git {_name(words)}: {why.encode(errors='replace').decode()}")
+def _make_error(arguments: tuple[str, ...], code: int, stderr: str) -> GitError:
+    reason = stderr.strip()[-_MESSAGE_CHARS_MAX:] or f"ended with {code}"
+    return GitError(f"git {_command_name(arguments)}: {reason.encode(errors='replace').decode()}")
 
 
-def _name(words: tuple[str, ...]) -> str:
-    """The name of the git command, which may follow options such as ``-c KEY=VALUE``."""
-    return next((word for word in words if not word.startswith("-") and "=" not in word), words[0])
+def _command_name(arguments: tuple[str, ...]) -> str:
+    """Return the name of the git command, which may follow options such as ``-c KEY=VALUE``."""
+    return next((word for word in arguments if not word.startswith("-") and "=" not in word), arguments[0])
 
 
-def _text(file: IO[bytes], errors: str = "replace") -> str:
-    """What a program has written. It may still write, so the position stays where it is."""
+def _read_text(file: IO[bytes], errors: str = "replace") -> str:
+    """Return what a program has written to a file. Leave the file position alone, since it may still be writing."""
     return os.pread(file.fileno(), os.fstat(file.fileno()).st_size, 0).decode(errors=errors)

@@ -1,6 +1,6 @@
-"""Merges files as the repository's attributes ask, and keeps the entries that both sides have added to a changelog.
+"""Merges files according to the repository's attributes, and keeps the changelog entries of both sides.
 
-No setting of the user makes git resolve anything else, so a merge gives the same files on every machine.
+The user's settings cannot make git resolve any other conflict, so a merge gives the same files on every machine.
 """
 
 from __future__ import annotations
@@ -10,111 +10,136 @@ from collections.abc import Collection, Iterable, Mapping
 from enum import Enum, auto
 from typing import NamedTuple
 
-from cluster.agents.git.command import Git, GitError, zero_ended
+from cluster.agents.git.command import Git, GitError, join_nul_terminated
 from cluster.agents.policy.changelogs.entries import apply_entries
 from cluster.agents.policy.changelogs.merge import is_changelog, merge_changelog
 
 BASE, OURS, THEIRS = "1", "2", "3"
-"""The stages of a file with a conflict."""
+"""The numbers of the index stages that hold the three versions of a conflicted file."""
 _SETTINGS = {
-    "branch.HEAD.mergeOptions": "",  # what git reads on no branch
+    "branch.HEAD.mergeOptions": "",  # git reads this setting while HEAD is detached
     "core.hooksPath": os.devnull,
     "merge.default": "text",
     "merge.directoryRenames": "conflict",
     "merge.renames": "true",
     "merge.renormalize": "false",
 }
-PLAIN_MERGE = tuple(word for name, value in _SETTINGS.items() for word in ("-c", f"{name}={value}"))
-"""Put before a git command that merges."""
+PLAIN_MERGE_OPTIONS = tuple(word for name, value in _SETTINGS.items() for word in ("-c", f"{name}={value}"))
+"""Options that override the user's merge settings. Put them before every git command that merges."""
 _FILE_MODES = ("100644", "100755")
 
 
-class Changelogs(Enum):
-    """Which conflicts in changelogs are resolved."""
+class ChangelogResolution(Enum):
+    """The kinds of conflicts in changelogs that a merge resolves automatically."""
 
     MERGE = auto()
-    """Both sides have added entries in the same place."""
+    """Resolve conflicts in which both sides have added entries in the same place."""
     APPLY = auto()
-    """Also, their side adds or removes entries next to others that only one side has."""
+    """Also resolve those in which their side adds or removes entries next to entries that only one side has."""
     APPLY_OR_CREATE = auto()
-    """Also, our side does not have the file yet."""
+    """Also create the file if our side does not have it yet."""
 
 
-class Version(NamedTuple):
-    """One version of a file."""
+class FileVersion(NamedTuple):
+    """The mode and the object id of one version of a file."""
 
     mode: str
     object: str
 
 
-Unmerged = dict[str, dict[str, Version]]
-"""{path: {stage: version}} of the files with conflicts."""
+UnmergedFiles = dict[str, dict[str, FileVersion]]
+"""The conflicted files, as {path: {stage: version}}."""
 
 
-def parse_unmerged(lines: Iterable[str]) -> Unmerged:
+def parse_unmerged(lines: Iterable[str]) -> UnmergedFiles:
     """Read lines in the format of ``git ls-files --unmerged``."""
-    found: Unmerged = {}
+    unmerged: UnmergedFiles = {}
     for line in lines:
-        about, _, path = line.partition("\t")
-        mode, held, stage = about.split()
-        found.setdefault(path, {})[stage] = Version(mode, held)
-    return found
+        metadata, _, path = line.partition("\t")
+        mode, object_id, stage = metadata.split()
+        unmerged.setdefault(path, {})[stage] = FileVersion(mode, object_id)
+    return unmerged
 
 
 async def merge_into_checkout(
-    git: Git, commit: str, *options: str, changelogs: Changelogs = Changelogs.MERGE
-) -> Unmerged:
-    """Merge a commit into the files and the index, without committing. Returns the conflicts that are left.
+    git: Git, commit: str, *options: str, changelogs: ChangelogResolution = ChangelogResolution.MERGE
+) -> UnmergedFiles:
+    """Merge a commit into the working tree and the index, without committing. Return the remaining conflicts.
 
     Raises:
         GitError: git failed for another reason than conflicts in files.
     """
     try:
-        await git(*PLAIN_MERGE, "merge", "--quiet", "--strategy=ort", "--no-commit", "--no-autostash", *options, commit)
+        await git(
+            *PLAIN_MERGE_OPTIONS,
+            "merge",
+            "--quiet",
+            "--strategy=ort",
+            "--no-commit",
+            "--no-autostash",
+            *options,
+            commit,
+        )
     except GitError:
-        if not (unmerged := parse_unmerged(await git.entries("ls-files", "-z", "--unmerged"))):
+        if not (unmerged := parse_unmerged(await git.read_entries("ls-files", "-z", "--unmerged"))):
             raise
     else:
         return {}
-    special = await with_attributes(git, [path for path in unmerged if is_changelog(path)], "merge", "filter")
+    special = await find_paths_with_attributes(
+        git, [path for path in unmerged if is_changelog(path)], "merge", "filter"
+    )
     ordinary = {path: unmerged[path] for path in unmerged if path not in special}
     if resolved := await merge_changelogs(git, ordinary, changelogs):
-        await stage(git, resolved)
-        await git(*PLAIN_MERGE, "checkout-index", "--force", "--index", "-z", "--stdin", send=zero_ended(resolved))
+        await stage_files(git, resolved)
+        await git(
+            *PLAIN_MERGE_OPTIONS,
+            "checkout-index",
+            "--force",
+            "--index",
+            "-z",
+            "--stdin",
+            send=join_nul_terminated(resolved),
+        )
     return {path: stages for path, stages in unmerged.items() if path not in resolved}
 
 
-async def with_attributes(git: Git, paths: Collection[str], *names: str) -> set[str]:
-    """Those of the paths for which the repository sets or unsets one of these attributes, according to the index."""
+async def find_paths_with_attributes(git: Git, paths: Collection[str], *names: str) -> set[str]:
+    """Return the paths for which the repository sets or unsets one of these attributes, according to the index."""
     if not paths:
         return set()
-    words = ("-c", f"core.attributesFile={os.devnull}", "check-attr", "--cached", "-z", "--stdin", *names)
-    fields = await git.having(GIT_ATTR_NOSYSTEM="1").entries(*words, send=zero_ended(paths))
+    arguments = ("-c", f"core.attributesFile={os.devnull}", "check-attr", "--cached", "-z", "--stdin", *names)
+    fields = await git.with_variables(GIT_ATTR_NOSYSTEM="1").read_entries(*arguments, send=join_nul_terminated(paths))
     return {path for path, value in zip(fields[::3], fields[2::3], strict=True) if value != "unspecified"}
 
 
-async def merge_changelogs(git: Git, unmerged: Unmerged, how: Changelogs = Changelogs.MERGE) -> dict[str, Version]:
-    """Store the merged version of each changelog among these files that needs no decision."""
+async def merge_changelogs(
+    git: Git, unmerged: UnmergedFiles, how: ChangelogResolution = ChangelogResolution.MERGE
+) -> dict[str, FileVersion]:
+    """Resolve the conflicted changelogs that can be merged automatically, and return their new versions."""
     resolved = {}
     for path, stages in unmerged.items():
         modes = {version.mode for version in stages.values()}
         if is_changelog(path) and len(stages) > 1 and len(modes) == 1 and modes <= {*_FILE_MODES}:
-            content = dict(zip(stages, await git.blobs(each.object for each in stages.values()), strict=True))
-            if (merged := _merged_changelog(content, how)) is not None:
+            content = dict(zip(stages, await git.read_blobs(each.object for each in stages.values()), strict=True))
+            if (merged := _merge_changelog_versions(content, how)) is not None:
                 blob = await git("hash-object", "-w", "--stdin", send=merged.decode(errors="surrogateescape"))
-                resolved[path] = Version(modes.pop(), blob)
+                resolved[path] = FileVersion(modes.pop(), blob)
     return resolved
 
 
-def _merged_changelog(content: Mapping[str, bytes], how: Changelogs) -> bytes | None:
+def _merge_changelog_versions(content: Mapping[str, bytes], how: ChangelogResolution) -> bytes | None:
     versions = [content.get(each, b"") for each in (BASE, OURS, THEIRS)]
     merged = merge_changelog(*versions) if {OURS, THEIRS} <= content.keys() else None
-    if merged is not None or how is Changelogs.MERGE or (OURS not in content and how is Changelogs.APPLY):
+    if (
+        merged is not None
+        or how is ChangelogResolution.MERGE
+        or (OURS not in content and how is ChangelogResolution.APPLY)
+    ):
         return merged
     return apply_entries(*versions)
 
 
-async def stage(git: Git, files: Mapping[str, Version]) -> None:
-    """Put these versions into the index, in place of any conflicts."""
+async def stage_files(git: Git, files: Mapping[str, FileVersion]) -> None:
+    """Put these versions into the index, replacing any conflicts."""
     lines = (f"{version.mode} {version.object}\t{path}" for path, version in files.items())
-    await git(*PLAIN_MERGE, "update-index", "-z", "--index-info", send=zero_ended(lines))
+    await git(*PLAIN_MERGE_OPTIONS, "update-index", "-z", "--index-info", send=join_nul_terminated(lines))

@@ -1,7 +1,7 @@
-"""Finds the likely secrets, and the changes to protected CI files, in all that a push would send.
+"""Scans everything that a push would send for likely secrets and for changes to protected CI files.
 
-It reads the objects themselves, not the difference between two tips. So it also sees what a later commit deletes, what
-only a merge has, binary files, and commit messages.
+The scan reads the git objects themselves, and not the diff between two tips. So it also covers content that a later
+commit deletes, content that only a merge commit has, binary files, and commit messages.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from cluster.agents.policy.text import SHORT
 from cluster.runtime.clock import SystemClock
 
 FILE_BYTES_MAX = 100 << 20
-"""A larger file is not read. GitHub refuses it anyway."""
+"""A larger file is not scanned. GitHub refuses it anyway."""
 _BATCH_BYTES, _PIECE_BYTES, _OVERLAP_BYTES = 1 << 23, 1 << 18, 1 << 13
 """Pieces overlap by the length of a private key, so that no secret is cut in two."""
 _GREP = ("grep", "-F", "--text", "-h", "--only-matching", "--no-line-number", "--no-column", "--no-color", "-f", "-")
 
 
-class _Object(NamedTuple):
-    """A file's content, or a commit, which has no ``path``."""
+class _GitObject(NamedTuple):
+    """A blob or a commit that a push would send. A commit has no ``path``."""
 
     id: str
     size: int
@@ -41,76 +41,82 @@ class Leak(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Findings:
-    """What keeps commits from being pushed. ``ci_files`` are pairs of a path and its new content."""
+class PushFindings:
+    """The likely secrets and the changes to protected CI files that block a push.
+
+    ``ci_files`` are pairs of a path and the id of its new content.
+    """
 
     leaks: frozenset[Leak]
     ci_files: frozenset[tuple[str, str]]
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        """The findings in words, without the secrets."""
+        """The findings as sentences for the user. They do not contain the secrets."""
         places = ((x.path or f"the message of commit {x.object[:SHORT]}", x.secret.rule) for x in self.leaks)
         return pushes.reasons_to_withhold(places, (path for path, _ in self.ci_files))
 
-    def without(self, secrets: Collection[str], ci_files: Collection[tuple[str, str]] = ()) -> Findings:
-        """The other findings."""
+    def without(self, secrets: Collection[str], ci_files: Collection[tuple[str, str]] = ()) -> PushFindings:
+        """Return these findings without the given secrets and CI files."""
         leaks = frozenset(each for each in self.leaks if each.secret.value not in secrets)
-        return Findings(leaks, self.ci_files.difference(ci_files))
+        return PushFindings(leaks, self.ci_files.difference(ci_files))
 
 
-async def find(
-    git: Git, commits: Sequence[str], known: Sequence[str], protected: Sequence[str], *more: str
-) -> Findings:
-    """The findings in what ``commits`` have and the ``known`` commits lack. ``more`` may name further known ones.
+async def scan_commits(
+    git: Git, commits: Sequence[str], excluded: Sequence[str], protected: Sequence[str], *also_excluded: str
+) -> PushFindings:
+    """Scan the objects that ``commits`` have and the ``excluded`` commits lack, and return the findings.
 
-    A secret does not count if the commits on which the new ones begin have it already, in whatever file.
+    ``also_excluded`` are further arguments for `git rev-list --not`. A secret does not count if any file of the commits
+    on which the new ones are based already has it.
     """
-    revisions = "".join([*(f"{each}\n" for each in commits), *(f"^{each}\n" for each in known)])
-    words = ("rev-list", "--objects-edge", "--ignore-missing", "--stdin", "--not", *more)
-    lines = (await git(*words, send=revisions)).split("\n")
-    objects = await _objects(git, [line for line in lines if line and not line.startswith("-")])
+    revisions = "".join([*(f"{each}\n" for each in commits), *(f"^{each}\n" for each in excluded)])
+    arguments = ("rev-list", "--objects-edge", "--ignore-missing", "--stdin", "--not", *also_excluded)
+    lines = (await git(*arguments, send=revisions)).split("\n")
+    objects = await _describe_objects(git, [line for line in lines if line and not line.startswith("-")])
     new_commits = [each.id for each in objects if each.path is None]
-    found = Findings(await _leaks(git, objects), await _ci_files(git, new_commits, protected))
-    return found.without(await _secrets_in(git, found, [line[1:] for line in lines if line.startswith("-")]))
+    found = PushFindings(await _find_leaks(git, objects), await _find_changed_ci_files(git, new_commits, protected))
+    return found.without(
+        await _find_secrets_in_commits(git, found, [line[1:] for line in lines if line.startswith("-")])
+    )
 
 
-async def not_in(git: Git, found: Findings, commits: Sequence[str]) -> Findings:
-    """The findings that none of these commits has in the same file."""
-    paths = {f":(literal){each.path}" for each in found.leaks if each.path}
-    secrets = await _secrets_in(git, found, commits, *paths) if paths else ()
-    asked = [(commit, path) for commit in commits for path, _ in found.ci_files if "\n" not in path]
-    names = "".join(f"{commit}:{path}\n" for commit, path in asked)
-    blobs = (await git("cat-file", "--batch-check=%(objectname)", send=names)).split("\n") if asked else []
-    return found.without(secrets, [(path, blob) for (_, path), blob in zip(asked, blobs, strict=True)])
+async def drop_published_findings(git: Git, findings: PushFindings, commits: Sequence[str]) -> PushFindings:
+    """Return the findings that none of these commits already has in the same file."""
+    paths = {f":(literal){each.path}" for each in findings.leaks if each.path}
+    secrets = await _find_secrets_in_commits(git, findings, commits, *paths) if paths else ()
+    files = [(commit, path) for commit in commits for path, _ in findings.ci_files if "\n" not in path]
+    names = "".join(f"{commit}:{path}\n" for commit, path in files)
+    blobs = (await git("cat-file", "--batch-check=%(objectname)", send=names)).split("\n") if files else []
+    return findings.without(secrets, [(path, blob) for (_, path), blob in zip(files, blobs, strict=True)])
 
 
-async def _objects(git: Git, listed: Sequence[str]) -> list[_Object]:
+async def _describe_objects(git: Git, listed: Sequence[str]) -> list[_GitObject]:
     if not listed:
         return []
     form = "--batch-check=%(objecttype) %(objectname) %(objectsize) %(rest)"
     rows = (line.split(" ", 3) for line in (await git("cat-file", form, send="\n".join(listed) + "\n")).split("\n"))
     return [
-        _Object(row[1], int(row[2]), row[3] if row[0] == "blob" else None)
+        _GitObject(row[1], int(row[2]), row[3] if row[0] == "blob" else None)
         for row in rows
         if row[0] in ("blob", "commit")
     ]
 
 
-async def _leaks(git: Git, objects: Sequence[_Object]) -> frozenset[Leak]:
-    found, clock = set[Leak](), SystemClock()
-    for batch in _batches([each for each in objects if each.size <= FILE_BYTES_MAX]):
-        for each, stored in zip(batch, await git.blobs(each.id for each in batch), strict=True):
+async def _find_leaks(git: Git, objects: Sequence[_GitObject]) -> frozenset[Leak]:
+    leaks, clock = set[Leak](), SystemClock()
+    for batch in _split_into_batches([each for each in objects if each.size <= FILE_BYTES_MAX]):
+        for each, stored in zip(batch, await git.read_blobs(each.id for each in batch), strict=True):
             content = stored.partition(b"\n\n")[2] if each.path is None else stored
             for start in range(0, len(content), _PIECE_BYTES):
                 text = content[start : start + _PIECE_BYTES + _OVERLAP_BYTES].decode(errors="replace")
-                found.update(Leak(secret, each.path, each.id) for secret in gate_rules.scan(text).secrets)
-                await clock.sleep(0)  # heartbeats must go on
-    return frozenset(found)
+                leaks.update(Leak(secret, each.path, each.id) for secret in gate_rules.scan(text).secrets)
+                await clock.sleep(0)  # let other tasks, such as heartbeats, run
+    return frozenset(leaks)
 
 
-def _batches(objects: Sequence[_Object]) -> Iterator[list[_Object]]:
-    batch, size = list[_Object](), 0
+def _split_into_batches(objects: Sequence[_GitObject]) -> Iterator[list[_GitObject]]:
+    batch, size = list[_GitObject](), 0
     for each in objects:
         batch.append(each)
         if (size := size + each.size) >= _BATCH_BYTES:
@@ -120,19 +126,24 @@ def _batches(objects: Sequence[_Object]) -> Iterator[list[_Object]]:
         yield batch
 
 
-async def _ci_files(git: Git, commits: Sequence[str], protected: Sequence[str]) -> frozenset[tuple[str, str]]:
-    """Of a merge, only the files that come from none of its parents."""
+async def _find_changed_ci_files(
+    git: Git, commits: Sequence[str], protected: Sequence[str]
+) -> frozenset[tuple[str, str]]:
+    """Return the protected CI files that these commits change, as pairs of a path and the id of its new content.
+
+    For a merge commit, count only the files that differ from all of its parents.
+    """
     if not (commits and protected):
         return frozenset()
-    words = ("diff-tree", "--stdin", "-r", "-z", "-c", "--raw", "--root", "--no-renames", "--no-commit-id")
-    fields = await git.entries(*words, "--no-abbrev", send="".join(f"{each}\n" for each in commits))
-    changes = ((path, about.split()[-2]) for about, path in zip(fields[::2], fields[1::2], strict=True))
+    arguments = ("diff-tree", "--stdin", "-r", "-z", "-c", "--raw", "--root", "--no-renames", "--no-commit-id")
+    fields = await git.read_entries(*arguments, "--no-abbrev", send="".join(f"{each}\n" for each in commits))
+    changes = ((path, metadata.split()[-2]) for metadata, path in zip(fields[::2], fields[1::2], strict=True))
     return frozenset(each for each in changes if pushes.is_protected_ci_file(each[0], protected))
 
 
-async def _secrets_in(git: Git, found: Findings, commits: Sequence[str], *paths: str) -> list[str]:
-    if found.leaks and commits:
-        values = "\n".join({each.secret.value for each in found.leaks})
-        with suppress(GitError):  # they have none of them
+async def _find_secrets_in_commits(git: Git, findings: PushFindings, commits: Sequence[str], *paths: str) -> list[str]:
+    if findings.leaks and commits:
+        values = "\n".join({each.secret.value for each in findings.leaks})
+        with suppress(GitError):  # `git grep` fails if it finds none of the secrets
             return (await git(*_GREP, *commits, "--", *paths, send=values)).split("\n")
     return []

@@ -1,6 +1,6 @@
-"""The calls to a git remote. Every push of SWOOSH goes through ``SharedRemote.push``, which scans it first.
+"""Talks to a git remote. Every push of SWOOSH goes through ``SharedRemote.push``, which scans it first.
 
-A call that the remote refuses for lack of access is repeated once if there is a new token.
+If the remote denies access, the call is retried once, provided that there is a new token.
 """
 
 from __future__ import annotations
@@ -9,22 +9,22 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from cluster.agents.credentials import HELD
+from cluster.agents.credentials import CREDENTIALS
 from cluster.agents.git import outgoing
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.interfaces import RemoteAway
+from cluster.agents.interfaces import RemoteUnavailable
 from cluster.agents.policy.submissions.pushes import SECRETS_ONLY, Failure, Scan, failure_in, remotes_words
 
 _OUR_BRANCHES = "refs/heads/swoosh/*"
-_TIPS_KEPT = 200
+_REMEMBERED_TIPS_MAX = 200
 
 
-class Away(GitError, RemoteAway):
-    """The remote did not answer."""
+class GitRemoteUnavailable(GitError, RemoteUnavailable):
+    """The git remote did not respond. The call may be retried."""
 
 
 class NotPushed(GitError):
-    """The same call would fail again. ``reason`` says why, and is fit for the board."""
+    """A call to the remote was refused, and a retry would not help. ``reason`` may be shown on the board."""
 
     def __init__(self, text: str, reason: str) -> None:
         super().__init__(text)
@@ -32,25 +32,26 @@ class NotPushed(GitError):
 
 
 class AccessRefused(NotPushed):
-    """The remote refuses the token, the account or the branch, whatever the commits are."""
+    """The remote refuses the token, the account or the branch, regardless of the commits."""
 
 
 class ContentRefused(NotPushed):
-    """The remote refuses these commits."""
+    """The remote refuses the content of the pushed commits."""
 
 
-class Withheld(NotPushed):
-    """The scan has found something, so nothing was sent."""
+class PushWithheld(NotPushed):
+    """Nothing was pushed, because the scan found a likely secret or a change to a protected CI file."""
 
     def __init__(self, text: str, findings: Sequence[str]) -> None:
         super().__init__(text, "; ".join(findings))
         self.findings = tuple(findings)
 
 
-class Update(NamedTuple):
-    """Points a ref of the remote to ``commit``; an empty one deletes it.
+class RefUpdate(NamedTuple):
+    """A request to point a ref of the remote to ``commit``, or to delete the ref if ``commit`` is empty.
 
-    With ``old``, the ref must be there, or be missing if that is empty. Without it, the ref only moves forwards.
+    If ``old`` is a commit, the ref must still point to it. If ``old`` is empty, the ref must not exist. If it is None,
+    the update must be a fast-forward.
     """
 
     ref: str
@@ -59,93 +60,104 @@ class Update(NamedTuple):
 
 
 class SharedRemote:
-    """The remote ``name`` of the repository in which ``git`` runs. Its methods raise ``Away`` or ``NotPushed``."""
+    """Fetches from and pushes to the remote ``name`` of the repository in which ``git`` runs.
+
+    Its methods raise ``GitRemoteUnavailable`` or ``NotPushed``.
+    """
 
     def __init__(self, git: Git, name: str) -> None:
         self._git, self._name = git, name
-        self._seen: dict[str, str] = {}
-        """The commits at which refs of the remote were last seen, newest last. A scan ends at these."""
+        self._last_tips: dict[str, str] = {}
+        """The last known commit of each ref of the remote, newest last. A scan stops at these commits."""
 
     async def tips(self, *patterns: str) -> dict[str, str]:
-        """{ref: commit} for the refs that match, which are fetched. If one is deleted meanwhile, it is ``Away``."""
-        listed = await self._call("ls-remote", "--", self._name, *patterns)
-        found = {ref: commit for commit, ref in map(str.split, listed.splitlines())}
-        if found:
-            await self.fetch(*found)
-        self._note(found)
-        return found
+        """Fetch the refs that match a pattern, and return {ref: commit}.
+
+        If a ref is deleted between listing and fetching, raise ``GitRemoteUnavailable``.
+        """
+        listed = await self._run_with_token_renewal("ls-remote", "--", self._name, *patterns)
+        tips = {ref: commit for commit, ref in map(str.split, listed.splitlines())}
+        if tips:
+            await self.fetch(*tips)
+        self._remember_tips(tips)
+        return tips
 
     async def default_ref(self) -> str | None:
-        """The ref of its default branch, if it has one."""
-        listed = await self._call("ls-remote", "--symref", "--", self._name, "HEAD")
+        """Return the ref of the remote's default branch, if it has one."""
+        listed = await self._run_with_token_renewal("ls-remote", "--symref", "--", self._name, "HEAD")
         return listed.partition("\t")[0].removeprefix("ref: ") if listed.startswith("ref: ") else None
 
     async def fetch(self, *names: str) -> None:
-        """Get commits without moving any ref."""
-        await self._call("fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--refmap=", self._name, *names)
+        """Fetch commits without moving any ref."""
+        await self._run_with_token_renewal(
+            "fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--refmap=", self._name, *names
+        )
 
-    async def push(self, updates: Sequence[Update], scan: Scan = SECRETS_ONLY, *options: str) -> None:
-        """Scan what the remote lacks, and push it. ``options`` are those of `git push`."""
-        await self.check(updates, scan)
+    async def push(self, updates: Sequence[RefUpdate], scan: Scan = SECRETS_ONLY, *options: str) -> None:
+        """Scan the commits that the remote lacks, and push them. ``options`` are passed to `git push`."""
+        await self.scan_updates(updates, scan)
         leases = [f"--force-with-lease={each.ref}:{each.old}" for each in updates if each.old is not None]
         for ref, commit, old in () if "--dry-run" in options else updates:
             if commit and await self._uses_lfs(commit):  # Git LFS uploads in the pre-push hook, which we skip
                 line = f"{ref} {commit} {ref} {old or '0' * len(commit)}\n"
-                await self._call("lfs", "pre-push", self._name, send=line)
+                await self._run_with_token_renewal("lfs", "pre-push", self._name, send=line)
         refspecs = [f"{each.commit}:{each.ref}" for each in updates]
-        await self._call("push", "--quiet", "--no-verify", *options, *leases, "--", self._name, *refspecs)
+        await self._run_with_token_renewal(
+            "push", "--quiet", "--no-verify", *options, *leases, "--", self._name, *refspecs
+        )
 
-    async def check(self, updates: Sequence[Update], scan: Scan) -> None:
-        """Raise ``Withheld`` if these updates would publish a likely secret, or a change to a protected CI file.
+    async def scan_updates(self, updates: Sequence[RefUpdate], scan: Scan) -> None:
+        """Raise ``PushWithheld`` if these updates would publish a likely secret, or a change to a protected CI file.
 
-        What the remote has already is no finding: mergers make new commits of work that an operator has allowed.
+        Content that the remote already has does not count, since mergers make new commits from work that an operator
+        has allowed.
         """
         git, commits = self._git, [each.commit for each in updates if each.commit]
         replaced, tracked = [each.old for each in updates if each.old], f"--remotes={self._name}"
-        known = [*scan.cleared, *replaced, *self._seen.values()]
-        if not commits or not (await outgoing.find(git, commits, known, scan.protected, tracked)).reasons:
+        excluded = [*scan.cleared, *replaced, *self._last_tips.values()]
+        if not commits or not (await outgoing.scan_commits(git, commits, excluded, scan.protected, tracked)).reasons:
             return
         tips = list[str]()
         with suppress(AccessRefused):  # then all findings count
             tips += dict.fromkeys((await self.tips(_OUR_BRANCHES)).values())
-        found = await outgoing.find(git, commits, [*known, *tips], scan.protected, tracked)
-        found = await outgoing.not_in(git, found, tips)
-        if found.leaks and replaced:
-            published = await outgoing.find(git, replaced, commits, ())
-            found = found.without({each.secret.value for each in published.leaks})
-        if reasons := found.reasons:
-            by_hand = " ".join(f"{each.commit}:{each.ref}" for each in updates if each.commit)
-            advice = f"If that is fine, push it yourself: git push {self._name} {by_hand}"
-            raise Withheld(f"nothing was pushed, because {'; '.join(reasons)}. {advice}", reasons)
+        findings = await outgoing.scan_commits(git, commits, [*excluded, *tips], scan.protected, tracked)
+        findings = await outgoing.drop_published_findings(git, findings, tips)
+        if findings.leaks and replaced:
+            published = await outgoing.scan_commits(git, replaced, commits, ())
+            findings = findings.without({each.secret.value for each in published.leaks})
+        if reasons := findings.reasons:
+            refspecs = " ".join(f"{each.commit}:{each.ref}" for each in updates if each.commit)
+            advice = f"If that is fine, push it yourself: git push {self._name} {refspecs}"
+            raise PushWithheld(f"nothing was pushed, because {'; '.join(reasons)}. {advice}", reasons)
 
-    def _note(self, tips: dict[str, str]) -> None:
-        others = [each for each in self._seen.items() if each[0] not in tips]
-        self._seen = dict([*others[-_TIPS_KEPT:], *tips.items()])
+    def _remember_tips(self, tips: dict[str, str]) -> None:
+        others = [each for each in self._last_tips.items() if each[0] not in tips]
+        self._last_tips = dict([*others[-_REMEMBERED_TIPS_MAX:], *tips.items()])
 
     async def _uses_lfs(self, commit: str) -> bool:
-        """Whether Git LFS is installed, and the attributes of this commit give files to it."""
+        """Return whether Git LFS is installed, and the attributes in this commit assign files to it."""
         is_set_up = await self._git.succeeds("config", "--get", "filter.lfs.clean")
         return is_set_up and await self._git.succeeds("grep", "--quiet", "filter=lfs", commit, "--", "*.gitattributes")
 
-    async def _call(self, *words: str, send: str = "") -> str:
-        used = HELD.login(self._git.folder)
+    async def _run_with_token_renewal(self, *arguments: str, send: str = "") -> str:
+        used = CREDENTIALS.find_login(self._git.folder)
         try:
-            return await self._call_once(words, send)
+            return await self._run_once(arguments, send)
         except AccessRefused:
-            if await HELD.renewed_login(self._git.folder) == used:
+            if await CREDENTIALS.renew_login(self._git.folder) == used:
                 raise
-        return await self._call_once(words, send)
+        return await self._run_once(arguments, send)
 
-    async def _call_once(self, words: Sequence[str], send: str) -> str:
+    async def _run_once(self, arguments: Sequence[str], send: str) -> str:
         try:
-            return await self._git(*words, send=send)
+            return await self._git(*arguments, send=send)
         except GitError as error:
-            said = HELD.removed_from(str(error))
-        match failure_in(said):
+            message = CREDENTIALS.remove_tokens(str(error))
+        match failure_in(message):
             case Failure.AWAY:
-                raise Away(said)
+                raise GitRemoteUnavailable(message)
             case Failure.ACCESS:
-                raise AccessRefused(said, remotes_words(said))
+                raise AccessRefused(message, remotes_words(message))
             case Failure.CONTENT:
-                reason = f"the remote refuses to take this work, and says:\n{remotes_words(said)}"
+                reason = f"the remote refuses to take this work, and says:\n{remotes_words(message)}"
                 raise ContentRefused(reason, reason)

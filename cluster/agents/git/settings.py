@@ -33,18 +33,23 @@ class Setting:
 
 
 async def read_settings(git: Git) -> list[Setting]:
-    """All settings from files, with their includes, in the order in which git reads them. The last of a key counts."""
-    fields = await git.entries("config", "--list", "-z", "--show-scope", "--show-origin")
-    found = []
+    """Return all settings from git's configuration files and their includes, in the order in which git reads them.
+
+    If a key occurs several times, the last value applies.
+    """
+    fields = await git.read_entries("config", "--list", "-z", "--show-scope", "--show-origin")
+    settings = []
     for scope, origin, line in zip(fields[::3], fields[1::3], fields[2::3], strict=True):
         key, has_value, value = line.partition("\n")
         if origin.startswith("file:"):
-            found.append(Setting(key, value if has_value else None, scope, git.folder / origin.removeprefix("file:")))
-    return found
+            settings.append(
+                Setting(key, value if has_value else None, scope, git.folder / origin.removeprefix("file:"))
+            )
+    return settings
 
 
-def as_file(settings: Iterable[Setting]) -> bytes:
-    """The content of a configuration file with these settings."""
+def format_config_file(settings: Iterable[Setting]) -> bytes:
+    """Return the content of a git configuration file with these settings."""
     lines, last = [], ""
     for setting in settings:
         group, _, name = setting.key.rpartition(".")

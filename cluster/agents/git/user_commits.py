@@ -1,6 +1,6 @@
 """Writes commits in the user's name, and signs them as `git commit` would.
 
-Git runs in the user's repository, never in a workspace, so no agent or hook comes near the signing key.
+Git runs in the user's repository, never in a workspace, so no agent or hook has access to the signing key.
 """
 
 from __future__ import annotations
@@ -17,18 +17,19 @@ class SigningFailed(GitError):
 
 
 @dataclass(frozen=True, slots=True)
-class UserCommits:
-    """Makes commits on no branch. ``identity`` has the variables GIT_AUTHOR_NAME and so on."""
+class UserCommitWriter:
+    """Writes commits in the user's name, without moving a branch.
+
+    ``identity`` contains the variables GIT_AUTHOR_NAME and so on.
+    """
 
     git: Git
     identity: dict[str, str]
     signs: bool
 
     @classmethod
-    async def read(cls, checkout: Path, *, sign: bool | None = None, may_prompt: bool = False) -> Self:
-        """With the settings of a checkout. ``sign`` overrides ``commit.gpgSign``.
-
-        Only with ``may_prompt`` can the signing program open the terminal to ask for a passphrase.
+    async def from_checkout(cls, checkout: Path, *, sign: bool | None = None, may_prompt: bool = False) -> Self:
+        """Create a writer from the git settings of a checkout. ``sign`` overrides ``commit.gpgSign``.
 
         Raises:
             GitError: git does not know the user's name and address.
@@ -52,16 +53,17 @@ class UserCommits:
         return f"Signed-off-by: {self.identity['GIT_COMMITTER_NAME']} <{self.identity['GIT_COMMITTER_EMAIL']}>"
 
     async def commit(self, tree: str, parent: str, message: str) -> str:
-        """Write one commit. No hook runs.
+        """Write one commit without running any hook, and return its id.
 
         Raises:
-            SigningFailed, GitError: it was not written.
+            SigningFailed, GitError: the commit was not written.
         """
-        words = ("-c", "i18n.commitEncoding=UTF-8", "commit-tree", "-p", parent, tree)
+        arguments = ("-c", "i18n.commitEncoding=UTF-8", "commit-tree", "-p", parent, tree)
         try:
-            return await self.git(*words, "--gpg-sign" if self.signs else "--no-gpg-sign", send=message)
+            return await self.git(*arguments, "--gpg-sign" if self.signs else "--no-gpg-sign", send=message)
         except GitError as error:
             if not self.signs:
                 raise
-            await self.git(*words, "--no-gpg-sign", send=message)  # this raises if the key is not the cause
+            # this raises GitError if signing was not the cause
+            await self.git(*arguments, "--no-gpg-sign", send=message)
             raise SigningFailed(f"git cannot sign with your key: {error}") from None

@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from cluster.agents.copies import original_of, record_identity
+from cluster.agents.copies import find_original, record_identity
 from cluster.agents.home import Home
-from cluster.agents.names import hold, wait_for_lock
+from cluster.agents.names import try_lock, wait_for_lock
 from cluster.runtime.clock import Clock
 
 LOOK_SECONDS = 0.1
@@ -44,9 +44,9 @@ def exclusively(home: Home) -> Iterator[None]:
     Raises:
         OSError: another `swoosh up` has it.
     """
-    lock = hold(home.lock)
+    lock = try_lock(home.up_lock)
     while lock is None and not home.is_up:  # somebody was only asking whether it is held
-        lock = hold(home.lock)
+        lock = try_lock(home.up_lock)
     if lock is None:
         raise OSError(
             f"`swoosh up` is running already for {home.top}; `swoosh report` shows how far it is, and `swoosh stop` "
@@ -58,7 +58,7 @@ def exclusively(home: Home) -> Iterator[None]:
         temporary = wait_for_lock(home.temporary_lock)
         os.ftruncate(temporary, 0)  # if their process was killed, it has left their endpoints
         os.close(temporary)
-        if original_of(home) is None:
+        if find_original(home) is None:
             record_identity(home)
         yield
     finally:
@@ -72,7 +72,7 @@ async def stop(home: Home, clock: Clock) -> None:
     Raises:
         OSError: its process cannot be found, or belongs to another user.
     """
-    pid = home.lock.read_text().strip()
+    pid = home.up_lock.read_text().strip()
     try:
         if not pid.isdecimal():  # an older version does not write it
             raise ProcessLookupError
@@ -80,7 +80,7 @@ async def stop(home: Home, clock: Clock) -> None:
     except (ProcessLookupError, PermissionError):
         if home.is_up:
             raise OSError("`swoosh up` cannot be stopped from here; press Ctrl-C in its terminal") from None
-    while home.is_up and home.lock.read_text().strip() in (pid, ""):
+    while home.is_up and home.up_lock.read_text().strip() in (pid, ""):
         await clock.sleep(LOOK_SECONDS)
 
 

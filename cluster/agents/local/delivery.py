@@ -12,7 +12,7 @@ from contextlib import suppress
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from cluster.agents.checks.running import remember_seconds
+from cluster.agents.checks.running import store_check_timeout
 from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.discovery import LABEL, find_remote
@@ -58,8 +58,8 @@ class Deliverer:
 
     @property
     def is_held_up(self) -> bool:
-        """As ``Merger.is_held_up``."""
-        return self._merger is not None and self._merger.is_held_up
+        """As ``Merger.is_following_blocked``."""
+        return self._merger is not None and self._merger.is_following_blocked
 
     def notices(self) -> Iterator[Notice]:
         """The merger's warnings that the cluster cannot record, and why the issues are not followed."""
@@ -74,7 +74,7 @@ class Deliverer:
 
     async def run(self, rule: Delivery | None, *, compare_first: bool) -> None:
         """Work until this is cancelled. ``rule`` is the one that the user has been told of."""
-        remember_seconds(self._use.home, self._check_seconds)
+        store_check_timeout(self._use.home, self._check_seconds)
         while True:
             self._rule, forge = rule, self._forge(rule)
             merger = self._merger = Merger(
@@ -84,7 +84,7 @@ class Deliverer:
                 self._say,
                 check_seconds=self._check_seconds,
                 forge=forge,
-                tells_news=False,
+                reports_events=False,
             )
             self._issues = (
                 IssueSync(

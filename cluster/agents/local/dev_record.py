@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from cluster.agents.home import Membership, config_folder
-from cluster.agents.names import hold, is_held
+from cluster.agents.names import is_locked, try_lock
 
 NAME = "@dev"
 NOT_RUNNING = "`swoosh dev` is not running; start it in another terminal"
@@ -57,7 +57,7 @@ def claim() -> Iterator[Record]:
 def running() -> Membership | None:
     """Return the endpoints and the key of this user's `swoosh dev`, if it runs and has published them."""
     with suppress(OSError, ValueError):
-        if is_held(_path()) and (found := Membership.read(_path())).endpoints:
+        if is_locked(_path()) and (found := Membership.read(_path())).endpoints:
             return found
     return None
 
@@ -68,9 +68,9 @@ def _path() -> Path:
 
 def _lock(path: Path) -> int:
     while True:
-        lock = hold(path)
+        lock = try_lock(path)
         if lock is None:
-            if is_held(path):  # and not only asked about by another command
+            if is_locked(path):  # and not only asked about by another command
                 raise AlreadyRunning
         elif os.fstat(lock).st_nlink:
             return lock

@@ -13,10 +13,10 @@ from pathlib import Path
 
 from cluster.agents.adapters.registry import AGENTS, adapter_for
 from cluster.agents.adapters.structured import CodingAgent
-from cluster.agents.connecting import client_of, is_stopped
-from cluster.agents.copies import IsACopy
+from cluster.agents.connecting import is_stopped, open_client
+from cluster.agents.copies import CopiedRepositoryError
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.home import Home, home_of
+from cluster.agents.home import Home, find_home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import node_ports
 from cluster.agents.local.files import forge_file, listen_file
@@ -67,7 +67,7 @@ async def examine(
     found, home = [await _git(clock)], None
     if found[0].level is Level.OK:
         try:
-            home = await home_of(folder)
+            home = await find_home(folder)
             found.append(await _repository(home))
         except GitError as error:
             found.append(Finding("repository", Level.WARNING, str(error)))
@@ -187,7 +187,7 @@ def _install_command(agent: CodingAgent | type[CodingAgent]) -> str:
 
 async def _cluster(home: Home | None, clock: Clock) -> Finding:
     """Whether the repository's cluster answers, or can be started."""
-    if home is None or not home.file.exists():
+    if home is None or not home.cluster_file.exists():
         usual = range(node_ports.FIRST_PORT + 1, node_ports.LAST_PORT, node_ports.PORTS_APART)
         if all(is_taken(("127.0.0.1", port)) for port in usual):
             return Finding("cluster", Level.PROBLEM, "all usual ports are in use; choose one with `swoosh up --port N`")
@@ -196,9 +196,9 @@ async def _cluster(home: Home | None, clock: Clock) -> Finding:
         if is_stopped(home) and not home.is_up:
             return _own_ports(home)
         member = home.membership()
-        async with client_of(home, home.key(), Policy(budget=CLUSTER_SECONDS)) as client:
+        async with open_client(home, home.key(), Policy(budget=CLUSTER_SECONDS)) as client:
             await client.state(member.project, projection=["Meta"])
-    except IsACopy as error:
+    except CopiedRepositoryError as error:
         return Finding("cluster", Level.PROBLEM, str(error))
     except ClientError as error:
         advice = f"see the logs in {home.nodes_folder}" if home.nodes_folder.exists() else "ask who runs it"

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from cluster.agents.forges.discovery import LABEL
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.local import project, records
 from cluster.agents.local.forge_use import ForgeOptions, ForgeUse, describe
 from cluster.agents.local.plan_checkout import PlanCheckout
@@ -24,10 +24,10 @@ async def dry_run(
         ValueError: a plan is not valid.
         RepositoryError: there is no repository.
     """
-    home = await home_of(repository)
+    home = await find_home(repository)
     plans = await PlanSync.read(await PlanCheckout.of(home, tag), paths, base, clock)
     lines = plans.how_read(all_notes=True)
-    if not home.file.exists():
+    if not home.cluster_file.exists():
         return [*lines, *plans.preview({})]
     if answer := await records.read_board(home):
         return [*lines, *plans.preview(answer.board.tasks)]
@@ -46,7 +46,7 @@ async def forge_dry_run(repository: Path, base: str | None, options: ForgeOption
     Raises:
         RepositoryError, OSError, ValueError: the forge cannot be used; the text says why.
     """
-    home = await home_of(repository)
+    home = await find_home(repository)
     base = base or records.last_base(home) or await project.default_base(home, None)
     connection, found = await ForgeUse(home, options, clock).check(base)
     issues = await connection.forge.labelled_issues(LABEL) if found.has_issues else []

@@ -19,7 +19,7 @@ from cluster.agents.forges.discovery import Connection, GitRemote
 from cluster.agents.forges.interface import Forge, ForgeUnusable, TokenRefused
 from cluster.agents.forges.policy.items import Repository
 from cluster.agents.forges.tokens import NamedBy, Tokens, guard_tokens
-from cluster.agents.git.remote import Away
+from cluster.agents.git.remote import GitRemoteUnavailable
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.files import forge_file
@@ -94,7 +94,7 @@ class ForgeUse:
         try:
             connection, repository = await self.check(base)
             await discovery.create_label(connection, repository)
-        except (ForgeUnusable, Away) as error:
+        except (ForgeUnusable, GitRemoteUnavailable) as error:
             if isinstance(error, TokenRefused) or not (was_known and self.connection):
                 raise
             return  # whatever needs the forge says that it is down
@@ -193,7 +193,7 @@ async def use_in_command(home: Home, clock: Clock) -> None:
     """For a command that runs agents beside `swoosh up`: keep the forge's token from them, and let git use it."""
     use = ForgeUse(home, ForgeOptions(), clock)
     await use.resume()
-    if home.remote and home.file.exists() and not use.is_known and (found := await read_board(home)):
+    if home.remote and home.cluster_file.exists() and not use.is_known and (found := await read_board(home)):
         await use.follow(found.board.rules.delivery or None)
 
 

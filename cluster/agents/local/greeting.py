@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from cluster.agents.adapters.registry import installed
 from cluster.agents.forges.discovery import LABEL
-from cluster.agents.git.command import GitError, git, succeeds
+from cluster.agents.git.command import GitError, git, git_succeeds
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.files import log_file
@@ -63,7 +63,7 @@ async def greeting(
         lines.append("Paused:       no attempt begins until you type swoosh resume")
     lines += await (_with_pull_requests(home, rules) if rules.delivery else _with_merges(home, board, queue))
     lines += await other_branch(home, rules)
-    if home.top != home.git_folder and not await succeeds(home.top, "diff", "--quiet", "HEAD"):
+    if home.top != home.git_folder and not await git_succeeds(home.top, "diff", "--quiet", "HEAD"):
         lines.append("Not all of your changes are committed. Agents see only what is committed.")
     if detached:
         lines.append(f"Log:          {log_file(home)}")

@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster.agents.git.command import GitError, git
-from cluster.agents.home import Home, Membership, home_of
+from cluster.agents.home import Home, Membership, find_home
 from cluster.agents.local.background import exclusively, refuse_agents
 from cluster.agents.local.files import no_check_file
 from cluster.agents.local.invitation import Invitation
@@ -42,7 +42,7 @@ async def find_or_clone(folder: Path, invitation: Invitation, say: Callable[[str
         GitError: it cannot be cloned.
     """
     with suppress(GitError):
-        return await home_of(folder)
+        return await find_home(folder)
     clone = folder / repository_name(invitation.repository)
     if not (clone / ".git").exists():
         say(f"Cloning {invitation.repository} into {clone}.")
@@ -52,7 +52,7 @@ async def find_or_clone(folder: Path, invitation: Invitation, say: Callable[[str
             raise GitError(
                 f"{error}\nThe invitation is still unused. Clone the repository yourself, and run this command in it."
             ) from None
-    return await home_of(clone)
+    return await find_home(clone)
 
 
 async def join_by_invitation(
@@ -76,10 +76,10 @@ async def join_by_invitation(
         token = token_for(key, invitation.cluster_id)
         async with Client(invitation.endpoints, token=token, policy=policy) as client:
             await _until_known(client, invitation.project, clock)
-            home.trust(await admins_of(client))
+            home.record_admin_keys(await admins_of(client))
         await git(home.top, "config", "swoosh.remote", remote)
         no_check_file(home).touch()  # whether the project has a check is not for this machine to guess
-        home.retire_keys(but=key)
+        home.retire_keys(new_key=key)
         part_from_original(home)
         home.join(Membership(invitation.endpoints, invitation.project), key, token)
 

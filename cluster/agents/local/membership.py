@@ -13,7 +13,7 @@ from urllib.parse import unquote
 from msgspec.structs import replace
 
 from cluster.agents.connecting import is_stopped
-from cluster.agents.copies import original_of, record_identity, refuse_copy
+from cluster.agents.copies import find_original, record_identity, refuse_copy
 from cluster.agents.home import Home, Membership
 from cluster.agents.local.node_ports import choose_base_port, ports_of, reserve, taken, write_ports
 from cluster.agents.local.nodes import LocalNodes
@@ -85,7 +85,7 @@ async def join(home: Home, wanted: Join, warn: Callable[[str], None] = lambda _:
     """
     refuse_own_cluster(home)
     repository = await address_of(home)
-    earlier = home.membership() if home.file.exists() else Membership()
+    earlier = home.membership() if home.cluster_file.exists() else Membership()
     token_key = _key_of_token(earlier)
     wanted = dataclasses.replace(
         wanted, endpoints=await keeping_pin(wanted.endpoints, earlier.endpoints, SystemClock())
@@ -99,34 +99,36 @@ async def join(home: Home, wanted: Join, warn: Callable[[str], None] = lambda _:
     token_file = str(wanted.token_file.absolute()) if wanted.token_file else earlier_token
     membership, policy = Membership(wanted.endpoints, project, token_file=token_file), Policy(budget=START_SECONDS)
     own_token = None if token_file else await _token_if_asked_for(wanted, policy)
-    async with Client(wanted.endpoints, key=wanted.key, token=own_token or membership.token(), policy=policy) as client:
+    async with Client(
+        wanted.endpoints, key=wanted.key, token=own_token or membership.read_token(), policy=policy
+    ) as client:
         if (await rights_of(client, project)).may_merge:
             await create_project(client, home, project)
         state = await client.state(project, projection=["Meta"])
         admins = await admins_of(client)
     named = state.projection["Meta"]["Repository"] if state else ""
-    if (project != earlier.project or original_of(home)) and place(named) != place(repository):
+    if (project != earlier.project or find_original(home)) and place(named) != place(repository):
         raise ValueError(
             f"the cluster has a project {project} already, for {named or 'no repository'}, and this is {repository}; "
             "choose another name with --project"
         )
     part_from_original(home)
     home.join(membership, wanted.key, own_token)
-    home.trust(admins)
+    home.record_admin_keys(admins)
     if wanted.key_file and wanted.key_file.is_file() and not wanted.key_file.resolve().is_relative_to(home.folder):
         home.hide_from_agents(wanted.key_file)
 
 
 def part_from_original(home: Home) -> None:
     """If a copy joins a cluster, it becomes a member like any new clone, whose agents have keys of their own."""
-    if original_of(home):
+    if find_original(home):
         home.delete_agent_keys()
         record_identity(home, is_new=True)
 
 
 def refuse_own_cluster(home: Home) -> None:
     """Raise a ValueError if the repository has a cluster of its own, and so cannot join another."""
-    if home.file.exists() and home.nodes_folder.exists():
+    if home.cluster_file.exists() and home.nodes_folder.exists():
         raise ValueError(
             f"{home.top} has a cluster of its own; to leave it, move {home.folder} to a safe place, with all tasks and "
             "their signed history"
@@ -155,7 +157,7 @@ def repository_name(address: str) -> str:
 def _key_of_token(membership: Membership) -> str | None:
     """The key that has made the recorded read token for itself. None if there is no token, or one of the nodes'."""
     with suppress(OSError):
-        return claimed_key(membership.token() or "")
+        return claimed_key(membership.read_token() or "")
     return None
 
 
@@ -182,7 +184,7 @@ def own_nodes(
         IsACopy: the repository must not use the cluster that runs elsewhere.
     """
     folder = home.nodes_folder
-    if not home.file.exists():
+    if not home.cluster_file.exists():
         shutil.rmtree(folder, ignore_errors=True)  # what an interrupted first start has left
         size = wanted.nodes or 1
         key = server.create(folder, choose_base_port(home, wanted.port, size, server), size)
@@ -195,7 +197,7 @@ def own_nodes(
         return None
     if not is_stopped(home):
         raise OSError(f"a node of {home.top} is running already; stop the `swoosh serve` that runs it")
-    listen, original = choose_address(home, wanted.listen), original_of(home)
+    listen, original = choose_address(home, wanted.listen), find_original(home)
     ports = _choose_ports(home, wanted, server, say, is_copy=original is not None, is_shared=listen is not None)
     tls = tls_variables(home, listen, wanted.hosts, clock)
     nodes = LocalNodes(write_ports(folder, ports), clock, say, wanted.hosts, listen, variables=tls)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.agents.copies import original_of, record_identity
+from cluster.agents.copies import find_original, record_identity
 from cluster.agents.home import Home, Membership
 from cluster.agents.local.background import exclusively, refuse_agents
 from cluster.agents.local.files import former_nodes_folder, listen_file
@@ -41,7 +41,7 @@ def move(home: Home, directory: Path, make_cluster: Callable[[Sequence[Path]], N
     with exclusively(home):
         key, made = home.key(), make_cluster(sorted(each.parent for each in nodes.glob("*/swoosh.toml")))
         home.hide_from_agents(directory)
-        record_identity(home, is_new=original_of(home) is not None)
+        record_identity(home, is_new=find_original(home) is not None)
         nodes.rename(former)
         sync_names(home.folder)
         home.join(Membership(made.endpoints, project), key, token_for(key, made.cluster_id))

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.home import Home, cache_folder
+from cluster.agents.home import Home, user_cache_folder
 from cluster.agents.local.server import Server
 from cluster.network.node_list import SUMMARY, NodeList
 from cluster.network.ports import is_taken
@@ -59,9 +59,9 @@ def taken(ports: Sequence[int]) -> list[int]:
 
 def reserve(home: Home, base_port: int) -> bool:
     """Reserve these ports for the repository, in place of earlier ones. Returns False if another one has them."""
-    link = cache_folder() / "ports" / str(base_port)
+    link = user_cache_folder() / "ports" / str(base_port)
     link.parent.mkdir(parents=True, exist_ok=True)
-    if link.is_symlink() and not (link / home.lock.name).exists():  # its repository is gone
+    if link.is_symlink() and not (link / home.up_lock.name).exists():  # its repository is gone
         link.unlink(missing_ok=True)
     for earlier in link.parent.iterdir():
         if earlier != link and earlier.resolve() == home.folder.resolve():

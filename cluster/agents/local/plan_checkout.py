@@ -16,7 +16,7 @@ from typing import Protocol
 
 import msgspec
 
-from cluster.agents.copies import identity_of
+from cluster.agents.copies import read_identity
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home
 from cluster.agents.local.files import plans_file
@@ -107,11 +107,11 @@ class PlanCheckout:
 
     @property
     def has_board(self) -> bool:
-        return self.home.file.exists()
+        return self.home.cluster_file.exists()
 
     @property
     def place(self) -> str:
-        folder = Path(identity_of(self.home).first_path)
+        folder = Path(read_identity(self.home).first_path)
         return "" if self.home.nodes_folder.exists() else short_hash([platform.node(), ascii(folder)])
 
     def load(self) -> bytes:
@@ -155,7 +155,7 @@ class PlanCheckout:
             return False
         if now.branch is None and await self.git("branch", "--show-current") == before.branch:
             return False
-        return (await self.git.answer("show-ref", "--quiet", "--verify", f"refs/heads/{before.branch}"))[0]
+        return (await self.git.run_test("show-ref", "--quiet", "--verify", f"refs/heads/{before.branch}"))[0]
 
     async def why_unsettled(self, name: str, now: Copy, before: Copy | None) -> str | None:
         for file, what in _OPERATIONS.items():

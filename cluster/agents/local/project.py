@@ -9,7 +9,7 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import GitError, git, succeeds
+from cluster.agents.git.command import GitError, git, git_succeeds
 from cluster.agents.home import Home
 from cluster.agents.local.server import Server
 from cluster.agents.policy.merging.target import TARGET
@@ -34,16 +34,16 @@ async def default_base(home: Home, wanted: str | None) -> str:
     Raises:
         GitError: there is no such branch, it has no commit, or git cannot make the target.
     """
-    if await succeeds(home.top, "show-ref", "--quiet", "--verify", "refs/heads/swoosh"):
+    if await git_succeeds(home.top, "show-ref", "--quiet", "--verify", "refs/heads/swoosh"):
         raise GitError(
             f"{home.top} has a branch swoosh, so git cannot make {TARGET}; rename it: git branch -m swoosh NEW-NAME"
         )
     branch = wanted or await git(home.top, "branch", "--show-current")
-    if home.file.exists() and not wanted:
+    if home.cluster_file.exists() and not wanted:
         return branch
     if not branch:
         raise GitError(f"{home.top} has no branch checked out; name the one where agents begin with --base")
-    if not await succeeds(home.top, "rev-parse", "--quiet", "--verify", f"refs/heads/{branch}^{{commit}}"):
+    if not await git_succeeds(home.top, "rev-parse", "--quiet", "--verify", f"refs/heads/{branch}^{{commit}}"):
         if wanted:
             raise GitError(f"{home.top} has no branch {branch}; `git branch` lists those that it has")
         raise GitError(f"the branch {branch} of {home.top} has no commit yet; agents need one to begin from")
@@ -108,7 +108,7 @@ async def _chart_in_force(client: Client) -> str:
 async def create_project(client: Client, home: Home, project: str) -> None:
     """Make the project unless it exists, and wait until it takes steps."""
     about = {"brief": f"The tasks of {home.top.name}", "repository": await address_of(home)}
-    folder = re.sub(r"[^\w.-]", "-", home.worktrees.name, flags=re.ASCII)[-100:]  # it ends with digits of its own
+    folder = re.sub(r"[^\w.-]", "-", home.cache_folder.name, flags=re.ASCII)[-100:]  # it ends with digits of its own
     made = await client.propose("PROJECT_CREATED", project=project, inputs=about, idem_key=f"up:{project}:{folder}")
     if not (isinstance(made, Refused) and made.code in (Code.WRONG_PHASE, Code.IDEM_KEY_REUSED)):
         _require(made)

@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 
 from cluster.agents import process
 from cluster.agents.adapters.base import Adapter
-from cluster.agents.interfaces import Command, RepositoryError, SandboxMode
+from cluster.agents.interfaces import PreparedCommand, RepositoryError, SandboxMode
 from cluster.agents.policy.text import one_line, short_line, tail
 from cluster.agents.workspace import sandbox
 from cluster.runtime.clock import Clock
@@ -65,8 +65,11 @@ async def run_briefly(clock: Clock, *words: str) -> tuple[bool, str]:
     """Run a program in an empty folder. Returns whether it succeeded, and its output or else how it ended."""
     try:
         with TemporaryDirectory() as folder:
-            command, output = Command(words, Path(folder), dict(os.environ)), process.Output(Path(folder, "output"))
-            ended = await process.run(command, output=output, seconds=PROGRAM_SECONDS, clock=clock)
+            command, output = (
+                PreparedCommand(words, Path(folder), dict(os.environ)),
+                process.OutputFile(Path(folder, "output")),
+            )
+            ended = await process.run_command(command, output=output, seconds=PROGRAM_SECONDS, clock=clock)
             return ended.succeeded, output.raw_tail().strip() or f"it {ended}"
     except OSError as error:
         return False, str(error)

@@ -7,7 +7,7 @@ from contextlib import suppress
 import msgspec
 from msgspec.structs import replace
 
-from cluster.agents.connecting import client_of, is_stopped, temporary_endpoints
+from cluster.agents.connecting import is_stopped, open_client, read_temporary_endpoints
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.files import log_file, record_file
@@ -145,13 +145,15 @@ async def report_on(home: Home, record: RunRecord, now_ms: int, *, cluster_answe
 
 async def read_board(home: Home) -> Snapshot | None:
     """The board, or None if the cluster is not running or does not answer."""
-    temporary, policy = tuple(temporary_endpoints(home)), Policy(budget=ASK_SECONDS)
+    temporary, policy = tuple(read_temporary_endpoints(home)), Policy(budget=ASK_SECONDS)
     if is_stopped(home) and not (temporary or home.is_up):
         return None
     membership, key = home.membership(), home.key()
     with suppress(ClientError):
         client = (
-            replace(membership, endpoints=temporary).client(key, policy) if temporary else client_of(home, key, policy)
+            replace(membership, endpoints=temporary).open_client(key, policy)
+            if temporary
+            else open_client(home, key, policy)
         )
         async with client:
             return await Board(client, membership.project).snapshot()

@@ -15,7 +15,7 @@ from cluster.runtime.clock import Clock, within
 async def why_away(home: Home, clock: Clock) -> str | None:
     """Why the shared branches cannot be read now. None if they can."""
     try:
-        await within(clock, GIT_SECONDS, Branches(home.git_folder, home.remote).main())
+        await within(clock, GIT_SECONDS, Branches(home.git_folder, home.remote).default_branch())
     except (GitError, TimeoutError) as error:
         return f"The remote {home.remote} cannot be used ({one_line(str(error))})"
     return None

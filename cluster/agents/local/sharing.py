@@ -13,8 +13,8 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from urllib.parse import urlsplit
 
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import GitError, git, succeeds
-from cluster.agents.git.remote import Update
+from cluster.agents.git.command import GitError, git, git_succeeds
+from cluster.agents.git.remote import RefUpdate
 from cluster.agents.home import Home
 from cluster.agents.local.files import listen_file
 from cluster.agents.local.records import load
@@ -95,11 +95,11 @@ async def share_branches(home: Home, say: Callable[[str], None], remote: str = "
     Raises:
         GitError: the work cannot be pushed. The setting is then not made.
     """
-    if home.remote or not await succeeds(home.top, "remote", "get-url", remote):
+    if home.remote or not await git_succeeds(home.top, "remote", "get-url", remote):
         return home
     listed = await git(home.top, "for-each-ref", "--format=%(refname) %(objectname)", "refs/heads")
     tips = dict(line.split() for line in listed.splitlines())
-    if updates := [Update(ref, commit) for ref, commit in tips.items() if ref.startswith(_OURS)]:
+    if updates := [RefUpdate(ref, commit) for ref, commit in tips.items() if ref.startswith(_OURS)]:
         record = load(home)
         decided = [commit for ref, commit in tips.items() if not ref.startswith(_UNDECIDED)]
         scan = Scan(record.rules.protected or () if record else ALL_PATHS, decided)

@@ -25,7 +25,7 @@ from cluster.agents.local.node_ports import ports_of, write_ports
 from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.server import Server
 from cluster.agents.local.supervisor import Restarts
-from cluster.agents.names import is_shared
+from cluster.agents.names import has_shared_lock
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import end_in_order
 
@@ -50,7 +50,7 @@ async def serve_commands(home: Home, lock: int, server: Server, clock: Clock) ->
 
 
 def _are_needed(home: Home) -> bool:
-    return is_shared(commands_lock(home)) and not home.is_up
+    return has_shared_lock(commands_lock(home)) and not home.is_up
 
 
 async def _until_unneeded(home: Home, clock: Clock) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from cluster.agents.names import hold, wait_for_lock
+from cluster.agents.names import try_lock, wait_for_lock
 
 _PREFIX, _LOCK, _NODES = "throwaway-", "lock", "nodes"
 
@@ -43,7 +43,7 @@ def remove_abandoned(parent: Path) -> int:
     """Remove the folders of commands that were killed, and return their number."""
     removed = 0
     for nodes in list(parent.glob(f"{_PREFIX}*/{_NODES}")):  # a folder without it may not be locked yet
-        if (lock := hold(nodes.parent / _LOCK)) is not None:
+        if (lock := try_lock(nodes.parent / _LOCK)) is not None:
             shutil.rmtree(nodes.parent, ignore_errors=True)
             os.close(lock)
             removed += 1

@@ -15,12 +15,12 @@ from msgspec.structs import replace
 
 from cluster.agents.checks.result import CheckResult
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import Git, succeeds
+from cluster.agents.git.command import Git, git_succeeds
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.local import passed_trial
 from cluster.agents.local.trial_run import Progress, Trial, trial_run
-from cluster.agents.merging.interfaces import Conflict
+from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.policy.ecosystems.detection import UsualCheck, is_read, usual_checks
 from cluster.agents.policy.ecosystems.model import ProjectFiles
@@ -205,7 +205,7 @@ async def _without_agents_work(home: Home, rules: TaskRules, commit: str) -> str
     if rules.delivery:
         return commit
     own = (await Branches(home.git_folder, home.remote).tips(rules.base)).get(rules.base, commit)
-    return commit if await succeeds(home.git_folder, "diff-tree", "--quiet", own, commit) else own
+    return commit if await git_succeeds(home.git_folder, "diff-tree", "--quiet", own, commit) else own
 
 
 async def missing_commit(home: Home, rules: TaskRules) -> str | None:
@@ -229,13 +229,13 @@ async def first_commit(workspaces: Workspaces, rules: TaskRules) -> str:
         return tip
     async with TrialMerges(workspaces) as merges:
         merged = await merges.merge(tip, newest, rules)
-    return newest if isinstance(merged, Conflict) else merged.commit
+    return newest if isinstance(merged, MergeConflict) else merged.commit
 
 
 async def find_checks(home: Home, commit: str) -> list[UsualCheck]:
     """The usual test commands of the repository at this commit, the likeliest first."""
     repository = Git(home.git_folder)
-    entries = [line.partition("\t") for line in await repository.entries("ls-tree", "-rtz", commit)]
+    entries = [line.partition("\t") for line in await repository.read_entries("ls-tree", "-rtz", commit)]
     blobs = {path: about.split()[2] for about, _, path in entries if " blob " in about and is_read(path)}
     contents = {path: await repository("cat-file", "blob", blob) for path, blob in blobs.items()}
     files = ProjectFiles({path for _, _, path in entries}, contents)

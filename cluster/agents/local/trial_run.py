@@ -6,10 +6,10 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from cluster.agents.checks.caches import Caches
+from cluster.agents.checks.caches import CheckCaches
 from cluster.agents.checks.result import CheckResult, CheckStatus
 from cluster.agents.checks.running import run_commands
-from cluster.agents.git.command import MERGER, Git
+from cluster.agents.git.command import MERGER_NAME, Git
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.submissions import gate_rules
@@ -54,7 +54,7 @@ async def trial_run(workspaces: Workspaces, commit: str, rules: TaskRules, secon
     workspace = await workspaces.open_clean("trial", commit, rules, setup=False)
     try:
         at_first = await _unignored(workspace)
-        unusable = Caches(workspaces.root, workspace.folder, rules.caches or ()).unusable
+        unusable = CheckCaches(workspaces.root, workspace.folder, rules.caches or ()).unusable
         progress.begin(f"running `{rules.setup}`")
         await workspace.run_setup(rules, progress.printed)
         after_setup = await _unignored(workspace)
@@ -104,7 +104,7 @@ async def _missing_ignored(home: Home, workspace: GitWorkspace) -> list[str]:
     """Ignored files and folders that only the user's checkout has, without caches. Those at the top come first."""
     if home.top == home.git_folder:
         return []
-    ignored = await Git(home.top).entries(
+    ignored = await Git(home.top).read_entries(
         "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"
     )
     missing = [path for path in ignored if "cache" not in path and not os.path.lexists(workspace.folder / path)]
@@ -116,7 +116,7 @@ async def _hook_warnings(workspaces: Workspaces, workspace: GitWorkspace, rules:
     if not installed.names:
         return []
     await workspace.checkout(workspace.base)
-    hooks, warnings = Hooks(workspace, workspaces.clock, installed, MERGER, rules), []
+    hooks, warnings = Hooks(workspace, workspaces.clock, installed, MERGER_NAME, rules), []
     remedy = "with `--setup COMMAND`, or name the ignored files that it needs in .worktreeinclude"
     if absent := sorted(set(installed.names) - set(await hooks.present())):
         warnings.append(

@@ -76,13 +76,13 @@ class UnseenFiles:
             return set()
         git = Git(self._home.top)
         listing = ("--literal-pathspecs", "ls-tree", "-tz", "--name-only", f"refs/heads/{branch}", "--")
-        lacking = sorted(paths - set(await git.entries(*listing, *sorted(paths))))
+        lacking = sorted(paths - set(await git.read_entries(*listing, *sorted(paths))))
         if lacking:
             lacking = sorted(set(lacking) - set(await included_among(git, lacking)))
         if not lacking:
             return set()
         # Git lists no file of a submodule here, nor one behind a link.
-        known = await git.entries("ls-files", "-zco", "--", *(f":(literal){path}" for path in lacking))
+        known = await git.read_entries("ls-files", "-zco", "--", *(f":(literal){path}" for path in lacking))
         files = set(lacking) & set(known)
         folders = {path for path in lacking if any(each.startswith(f"{path}/") for each in known)}
         return files | (folders - set(await ignored_among(git, folders)))

@@ -15,8 +15,8 @@ from functools import partial
 from pathlib import Path
 
 from cluster.agents.actions.goals import add_goal_once
-from cluster.agents.connecting import client_of
-from cluster.agents.home import Home, home_of
+from cluster.agents.connecting import open_client
+from cluster.agents.home import Home, find_home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import project
 from cluster.agents.local.awake import keep_awake
@@ -105,7 +105,7 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
         One of ``EXPECTED_ERRORS``, or a ClientError: it could not start. A later error is in the report.
     """
     os.environ.pop(NOTIFY_VARIABLE, None)  # no program that this one starts may inherit it
-    home = await home_of(request.repository)
+    home = await find_home(request.repository)
     refuse_agents(home, "up")
     if request.notify:
         await check_urls(request.notify, clock)
@@ -140,7 +140,7 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
             running.append(asyncio.ensure_future(nodes.run()))
         try:
             async with (
-                client_of(home, home.key(), Policy(budget=START_SECONDS)) as client,
+                open_client(home, home.key(), Policy(budget=START_SECONDS)) as client,
                 serving(home, request.page_port, clock, log.say, log.write) as (page, port),
             ):
                 notifier = Notifier(request.notify, home, page.source, page_url(port), clock, log.say)

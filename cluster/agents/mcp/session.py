@@ -18,13 +18,20 @@ from typing import Self
 
 from cluster.agents import names
 from cluster.agents.adapters.registry import edits_outside_its_folder
-from cluster.agents.checks.running import seconds_for_checks
-from cluster.agents.connecting import client_of
+from cluster.agents.checks.running import read_check_timeout
+from cluster.agents.connecting import open_client
 from cluster.agents.evidence.checker import GitChecker
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
-from cluster.agents.home import Home, home_of
-from cluster.agents.interfaces import DependenciesUnfit, Identity, MergeMissing, RepositoryError, SandboxMode, Workspace
+from cluster.agents.home import Home, find_home
+from cluster.agents.interfaces import (
+    AgentIdentity,
+    MergeMissing,
+    RepositoryError,
+    SandboxMode,
+    UnusableDependencies,
+    Workspace,
+)
 from cluster.agents.policy.attempts import outcomes, supervision
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
@@ -56,7 +63,7 @@ class Session:
 
     def __init__(
         self,
-        agent: Identity,
+        agent: AgentIdentity,
         connection: Connection,
         repository: GitRepository,
         examiner: Examiner,
@@ -95,7 +102,7 @@ class Session:
         """The workspace of an attempt. If it cannot be made, the task is given back."""
         try:
             return attempt.workspace or await attempt.open()
-        except DependenciesUnfit as error:
+        except UnusableDependencies as error:
             await self.give_back(attempt, attempt.blocked_by(error))
             raise RepositoryError(f"{attempt.name} waits for a merge, because {error}; take another task") from None
         except MergeMissing as error:
@@ -202,20 +209,20 @@ async def joined(where: Path, word: str, clock: Clock, *, exactly: bool = False)
         PermissionError: the cluster does not register the agent.
         ClientError: the cluster does not answer.
     """
-    home = await home_of(where)
+    home = await find_home(where)
     member, folder = home.membership(), home.folder / "agents"
     repository = GitRepository(Workspaces(home, clock, SandboxMode.OFF, root=_root(home, word)))
-    checker = GitChecker(Workspaces(home, clock, SandboxMode.OFF), seconds_for_checks(home))
+    checker = GitChecker(Workspaces(home, clock, SandboxMode.OFF), read_check_timeout(home))
     examiner = Examiner(checker, EvidenceMode.OFF)
     async with AsyncExitStack() as stack:
-        client = await stack.enter_async_context(client_of(home, home.key(), POLICY))
-        if home.identity is not None:  # `swoosh agent` has started this agent: it has its key, and its one task
-            agent = Identity(home.identity, home.identity)
+        client = await stack.enter_async_context(open_client(home, home.key(), POLICY))
+        if home.agent_name is not None:  # `swoosh agent` has started this agent: it has its key, and its one task
+            agent = AgentIdentity(home.agent_name, home.agent_name)
             yield Session(
                 agent, Connection(client, member.project, clock, LEASE_SECONDS), repository, examiner, home.top
             )
             return
-        name = names.exactly(folder, word) if exactly else names.numbered(folder, word, 1)[0]
+        name = names.reserve_name(folder, word) if exactly else names.reserve_numbered_names(folder, word, 1)[0]
         stack.callback(os.close, name.lock)
         agent, client = await stack.enter_async_context(present(home, name, word, client, POLICY))
         session = Session(

@@ -14,10 +14,10 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Concatenate, ParamSpec
 
-from cluster.agents.checks.output_location import where_output_is
+from cluster.agents.checks.output_location import describe_output_location
 from cluster.agents.evidence.examiner import Failed
 from cluster.agents.home import Home
-from cluster.agents.interfaces import NO_CHANGE, Refusal, RepositoryError, Saved, Submission
+from cluster.agents.interfaces import NO_CHANGE, GateRefusal, RepositoryError, SavedWork, Submission
 from cluster.agents.mcp.session import Session
 from cluster.agents.policy import text
 from cluster.agents.policy.attempts import outcomes, supervision
@@ -256,7 +256,7 @@ def _check_messages_read(session: Session, attempt: Attempt, tool: str) -> None:
         raise NotDone(f"{attempt.name} is still yours: act on the new message first, and then call `{tool}` again")
 
 
-async def _work(session: Session, attempt: Attempt, commit: str) -> Saved | None:
+async def _work(session: Session, attempt: Attempt, commit: str) -> SavedWork | None:
     """What the agent hands in: the commit that it names, or else its workspace."""
     try:
         if commit:
@@ -265,20 +265,20 @@ async def _work(session: Session, attempt: Attempt, commit: str) -> Saved | None
         completed = await attempt.with_dependencies(saved) if saved else None
     except RepositoryError as error:
         raise NotDone(f"{attempt.name} is still yours: {error}") from None
-    if isinstance(completed, Refusal):
+    if isinstance(completed, GateRefusal):
         raise NotDone("\n".join([f"{attempt.name} is still yours, and not handed in:", *completed.reasons]))
     return completed
 
 
-async def _submission(attempt: Attempt, saved: Saved, summary: str) -> Submission:
+async def _submission(attempt: Attempt, saved: SavedWork, summary: str) -> Submission:
     inspected = await attempt.inspect(saved, summary or attempt.task.title)
-    if isinstance(inspected, Refusal):
+    if isinstance(inspected, GateRefusal):
         advice = "Fix that and call `done` again. If you worked elsewhere, commit there and give `commit`."
         raise NotDone("\n".join([f"{attempt.name} is still yours, and not handed in:", *inspected.reasons, advice]))
     return inspected
 
 
-async def _tested(session: Session, attempt: Attempt, saved: Saved, submission: Submission) -> Submission:
+async def _tested(session: Session, attempt: Attempt, saved: SavedWork, submission: Submission) -> Submission:
     tested = await attempt.test(session.examiner, saved, submission)
     if isinstance(tested, Failed):
         reason = attempt.explained(tested.reason, saved, submission)
@@ -368,7 +368,7 @@ def _about(name: str, board: Seen, since: str, running: RunningCheck | None, hom
         yield f"Why it waits: {why}"
     elif task.state == TaskState.MERGED and (reverted := revert_note(name, board.tasks)):
         yield reverted
-    yield from check_lines(task, lambda check: where_output_is(home, check))
+    yield from check_lines(task, lambda check: describe_output_location(home, check))
     if task.note:
         yield f"Note: {task.note}"
     if task.commit:

@@ -12,7 +12,7 @@ from cluster.agents.merge_queue.broken_target import BrokenTarget
 from cluster.agents.merge_queue.failure_reasons import Reasons, file_conflict
 from cluster.agents.merge_queue.policy import decision
 from cluster.agents.merge_queue.policy.decision import Candidate
-from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
+from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.merging.log import ConflictReport, QueueLog, Snapshot
 from cluster.agents.merging.messages import Landing
 from cluster.agents.merging.notes import Notes
@@ -49,7 +49,7 @@ class Batches:
     ) -> None:
         self._repository, self._log, self._checks, self._notes = repository, log, checks, notes
         self._reasons = Reasons(repository, checks)
-        self._merges: OrderedDict[tuple[str, str | Change], Merged | Conflict] = OrderedDict()
+        self._merges: OrderedDict[tuple[str, str | Change], TrialMerge | MergeConflict] = OrderedDict()
         self._usable: set[tuple[str, tuple[str, ...]]] = set()
         """Submissions that are in this repository, and have no work of these discarded tips."""
         self._changes: tuple[Target | None, dict[str, Change | Entangled | None]] = None, {}
@@ -65,7 +65,7 @@ class Batches:
 
     async def advance(self, snapshot: Snapshot, target: Target, names: Sequence[str]) -> Passed | Progress:
         """Take the next step with these waiting tasks: run one check, send tasks back, or return a batch."""
-        tip = Merged(target.tip, await self._repository.tree(target.tip))
+        tip = TrialMerge(target.tip, await self._repository.tree(target.tip))
         results = snapshot.results(tip.tree)
         self._broken.update(results)
         row = await self._row(snapshot, target, names, results)
@@ -98,15 +98,15 @@ class Batches:
                 return Progress.BLOCKED
         return Progress.CHANGED
 
-    async def _merge_alone(self, snapshot: Snapshot, target: Target, name: str) -> Merged | Progress:
+    async def _merge_alone(self, snapshot: Snapshot, target: Target, name: str) -> TrialMerge | Progress:
         """The merge of one submission into the target. If there is none, the task was sent back or has to wait."""
         task = snapshot.waiting[name]
         if task.commit in self._unusable:
             return self._delay(name, self._unusable[task.commit])
         if not await self._is_here(snapshot, name):
-            if task.base and snapshot.following.replaced and not await self._repository.has(task.base):
+            if task.base and snapshot.following.replaced and not await self._repository.fetch_if_missing(task.base):
                 return await self._send_back_without(snapshot, target, name, task.base)  # a purge has deleted both
-            return self._delay(name, f"{self._repository.place} lacks its commit {task.commit}")
+            return self._delay(name, f"{self._repository.location} lacks its commit {task.commit}")
         if conflict := await self.discarded_work_in(snapshot, target, task.commit):
             await self._log.conflicts(name, task, conflict)
             return Progress.CHANGED
@@ -114,7 +114,7 @@ class Batches:
         if isinstance(change, Entangled):
             return await self._send_back_without(snapshot, target, name, change.commit)
         merged = await self.merge(target.tip, change or task.commit, snapshot)
-        if isinstance(merged, Merged):
+        if isinstance(merged, TrialMerge):
             return merged
         if merged.files:
             conflict = await file_conflict(self._repository, task.commit, merged.files, target)
@@ -139,13 +139,13 @@ class Batches:
 
     async def _row(
         self, snapshot: Snapshot, target: Target, names: Sequence[str], results: Results
-    ) -> dict[str, Merged] | Progress:
+    ) -> dict[str, TrialMerge] | Progress:
         """The trial merge of each submission on top of those before it, or CHANGED if any were sent back.
 
         One that conflicts only with another submission waits for a later batch, since the other one may be bad.
         """
-        row: dict[str, Merged] = {}
-        last: Merged | None = None
+        row: dict[str, TrialMerge] = {}
+        last: TrialMerge | None = None
         sent_back = False
         for name in names:
             if len(row) >= decision.row_length(results, snapshot.waiting[name].checks or ()):
@@ -156,22 +156,24 @@ class Batches:
                 self._unusable[snapshot.waiting[name].commit] = str(error)
                 merged = self._delay(name, str(error))
             sent_back |= merged is Progress.CHANGED
-            if isinstance(merged, Merged) and not self._broken.passes_over(merged.tree, results):
+            if isinstance(merged, TrialMerge) and not self._broken.passes_over(merged.tree, results):
                 row[name] = last = merged
         return Progress.CHANGED if sent_back else row
 
-    async def _on_top(self, snapshot: Snapshot, target: Target, name: str, last: Merged | None) -> Merged | Progress:
+    async def _on_top(
+        self, snapshot: Snapshot, target: Target, name: str, last: TrialMerge | None
+    ) -> TrialMerge | Progress:
         commit = snapshot.waiting[name].commit
         if last is not None and commit not in self._unusable and await self._is_usable(snapshot, target, name):
             with suppress(RepositoryError):  # that may be the fault of an earlier submission in the row
                 if not isinstance(change := await self._own_change(snapshot, target, name), Entangled):
                     merged = await self.merge(last.commit, change or commit, snapshot)
-                    if isinstance(merged, Merged):
+                    if isinstance(merged, TrialMerge):
                         return merged
         alone = await self._merge_alone(snapshot, target, name)
-        return Progress.NOTHING if last is not None and isinstance(alone, Merged) else alone
+        return Progress.NOTHING if last is not None and isinstance(alone, TrialMerge) else alone
 
-    async def _check_batch(self, snapshot: Snapshot, tasks: list[str], merged: Merged) -> None:
+    async def _check_batch(self, snapshot: Snapshot, tasks: list[str], merged: TrialMerge) -> None:
         """Check a batch. If no workspace can be made for it, smaller ones follow, so one task holds up no other."""
         try:
             await self._checks.run(snapshot, CheckPurpose.BATCH, merged, tasks)
@@ -187,7 +189,7 @@ class Batches:
 
     async def _is_here(self, snapshot: Snapshot, name: str) -> bool:
         task = snapshot.waiting[name]
-        return (task.commit, snapshot.queue.discarded) in self._usable or await self._repository.has(
+        return (task.commit, snapshot.queue.discarded) in self._usable or await self._repository.fetch_if_missing(
             task.commit, task.branch
         )
 
@@ -203,8 +205,8 @@ class Batches:
         if (commit, snapshot.queue.discarded) in self._usable:
             return None
         for tip in snapshot.queue.discarded:
-            if await self._repository.has(tip):
-                if await self._repository.shared_beyond(commit, [tip], [target.tip]):
+            if await self._repository.fetch_if_missing(tip):
+                if await self._repository.find_merge_bases_outside(commit, [tip], [target.tip]):
                     return tip
             elif merged_tasks(await self._repository.history(commit, without=[target.tip], first_parent=False)):
                 return tip
@@ -212,7 +214,7 @@ class Batches:
         self._usable = {each for each in self._usable if each[0] in waiting} | {(commit, snapshot.queue.discarded)}
         return None
 
-    async def merge(self, onto: str, work: str | Change, snapshot: Snapshot) -> Merged | Conflict:
+    async def merge(self, onto: str, work: str | Change, snapshot: Snapshot) -> TrialMerge | MergeConflict:
         """A trial merge of a commit, or of only a change. It is remembered."""
         if (onto, work) not in self._merges:
             try:

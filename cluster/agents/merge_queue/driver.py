@@ -45,10 +45,10 @@ class MergeQueueDriver:
                 found.update((name, (each.id, 0)) for each in latest if is_merge_of(each, name, task))
         if not found:
             return Progress.NOTHING
-        await self._repository.forget(list(found), target.tip)
+        await self._repository.delete_merged_branches(list(found), target.tip)
         for each in latest:
             if each.task in found and each.submission == checked[each.task].commit not in each.parents:  # carried over
-                await self._repository.forget([each.task], each.submission)
+                await self._repository.delete_merged_branches([each.task], each.submission)
         for name, (commit, check) in found.items():
             await self._log.merged(name, checked[name], commit, check)
         return Progress.CHANGED
@@ -70,7 +70,7 @@ class MergeQueueDriver:
         tip, merges = target.tip, []
         for index, each in enumerate(passed.batch):
             if each.name in passed.carried:
-                (original,) = await self._repository.commits([each.task.commit])
+                (original,) = await self._repository.read_commits([each.task.commit])
                 copy = await carried_commit(self._repository, original, each.tree, tip)
                 passed.batch[index] = each._replace(carried=copy)
             message = await self._messages.message(passed.batch, index, tip, passed.check, snapshot.rules)

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.merging.interfaces import Conflict, MergeRepository
+from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.log import ConflictReport, Snapshot
 from cluster.agents.merging.recorded_checks import RecordedChecks
 from cluster.agents.policy.commits.model import Commit
@@ -100,7 +100,7 @@ class Reasons:
     async def _check_on(self, snapshot: Snapshot, name: str, commit: str) -> bool | None:
         """Check a submission on an older commit of the target. Returns whether it passes; None if it conflicts."""
         merged = await self._repository.merge(commit, snapshot.waiting[name].commit, snapshot.rules)
-        if isinstance(merged, Conflict):
+        if isinstance(merged, MergeConflict):
             return None
         if known := snapshot.results(merged.tree).of(merged.tree):
             return known[-1].passed

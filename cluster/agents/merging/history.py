@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from cluster.agents.git.command import AGENTS_AT, MERGER, Git, GitError
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, Git, GitError
 from cluster.agents.policy.commits.model import Change, Commit, Committer, FileEdit
 
 _FORMAT = ("--no-commit-header", "--encoding=UTF-8", "--format=%H %T %P%n%ce%n%B%x00")
@@ -21,7 +21,7 @@ async def read_history(
     if most and not paths:
         options.append(f"--max-count={most}")
     revisions = f"{tip}\n" + "".join(f"^{each}\n" for each in without)
-    records = await git.entries("rev-list", *_FORMAT, *options, "--stdin", send=revisions)
+    records = await git.read_entries("rev-list", *_FORMAT, *options, "--stdin", send=revisions)
     commits = _without_false_mergers([_parse(each.removeprefix("\n")) for each in records])
     if paths:
         changing = await _changing(git, commits, paths)
@@ -30,21 +30,21 @@ async def read_history(
 
 
 async def read_commits(git: Git, names: Sequence[str]) -> list[Commit]:
-    """See ``MergeRepository.commits``."""
+    """See ``MergeRepository.read_commits``."""
     if not names:
         return []
     words = ("rev-list", *_FORMAT, "--no-walk=unsorted", "--ignore-missing", "--stdin")
-    records = await git.entries(*words, send="".join(f"{each}\n" for each in names))
+    records = await git.read_entries(*words, send="".join(f"{each}\n" for each in names))
     return [_parse(each.removeprefix("\n")) for each in records]
 
 
 async def read_edits(git: Git, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
-    """See ``MergeRepository.edits``."""
+    """See ``MergeRepository.read_edits``."""
     if not changes:
         return {}
     words = ("diff-tree", "--stdin", "-r", "-z", "--root", "--always", "--no-renames", "--ignore-submodules=none")
     asked = "".join(f"{each.after} {each.before}\n" if each.before else f"{each.after}\n" for each in changes)
-    fields, found = iter(await git.entries(*words, send=asked)), list[list[FileEdit]]()
+    fields, found = iter(await git.read_entries(*words, send=asked)), list[list[FileEdit]]()
     for field in fields:
         if field.startswith(":"):
             old_mode, new_mode, old, new, _ = field[1:].split()
@@ -63,8 +63,14 @@ def _version(mode: str, content: str) -> str | None:
 def _parse(record: str) -> Commit:
     names, email, message = record.split("\n", 2)
     commit, tree, *parents = names.split()
-    committer = Committer.AGENT if email.endswith(AGENTS_AT) else Committer.PERSON
-    return Commit(commit, tree, tuple(parents), message, Committer.MERGER if email == MERGER + AGENTS_AT else committer)
+    committer = Committer.AGENT if email.endswith(AGENT_EMAIL_SUFFIX) else Committer.PERSON
+    return Commit(
+        commit,
+        tree,
+        tuple(parents),
+        message,
+        Committer.MERGER if email == MERGER_NAME + AGENT_EMAIL_SUFFIX else committer,
+    )
 
 
 def _without_false_mergers(newest_first: Sequence[Commit]) -> list[Commit]:

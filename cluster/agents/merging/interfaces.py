@@ -1,4 +1,7 @@
-"""What a merger needs from a repository. repository.py implements it with git, and the simulation has a fake."""
+"""Defines the interface that a merger needs from a repository.
+
+repository.py implements it with git, and the simulation has a fake.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +15,14 @@ from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import Identity
 from swoosh.state import TaskRules
 
-REMOTE_LOOK_SECONDS = 60.0
-"""How often a merger reads the branches of a remote while nothing else is due."""
+REMOTE_POLL_SECONDS = 60.0
+"""How often an idle merger reads the branches of a remote."""
 
 
-class Merged(NamedTuple):
-    """A trial merge. Its commit can be checked and merged further, but never goes onto the target.
+class TrialMerge(NamedTuple):
+    """The result of a trial merge. Its commit can be checked and merged further, but never goes onto the target.
 
-    ``resolved`` are the changelogs or lock files in which git has found a conflict that needed no decision.
+    ``resolved`` lists the changelogs and lock files whose conflicts were resolved automatically.
     """
 
     commit: str
@@ -27,155 +30,176 @@ class Merged(NamedTuple):
     resolved: tuple[str, ...] = ()
 
 
-class Conflict(NamedTuple):
-    """Two commits cannot be merged without a decision about these files; none if they have no common history."""
+class MergeConflict(NamedTuple):
+    """The files whose conflicts keep two commits from being merged.
+
+    ``files`` is empty if the commits have no common history.
+    """
 
     files: tuple[str, ...]
 
 
-class PullCommits(Protocol):
-    """The commits of pull requests, which are in the user's name, and their receipts. Errors are as below."""
+class PullRequestCommits(Protocol):
+    """Writes the commits of pull requests in the user's name, and stores their receipts.
+
+    Every method may raise ``RepositoryError`` or ``OSError``.
+    """
 
     async def signing_settings(self) -> SigningSettings:
-        """What the user has set in git."""
+        """Read the user's git settings for signing commits."""
         ...
 
-    async def accepted_message(self, task: str, base: str, rules: TaskRules, messages: Sequence[str]) -> str | None:
-        """The first of these messages that the hooks of ``base`` accept, as they leave it. None if they accept none."""
+    async def choose_accepted_message(
+        self, task: str, base: str, rules: TaskRules, messages: Sequence[str]
+    ) -> str | None:
+        """Return the first of these commit messages that the git hooks of ``base`` accept, with the hooks' edits.
+
+        Return None if they accept none.
+        """
         ...
 
     async def write(self, tree: str, parent: str, message: str, *, sign: bool, author_of: str | None = None) -> str:
-        """Write a commit on no branch. Its author is the user, or that of the commit ``author_of``.
+        """Write a commit without moving a branch. Its author is the user, or the author of the commit ``author_of``.
 
         Raises:
-            SigningFailed: the key does not work, or not without a person.
+            SigningFailed: the signing key does not work, or needs input from a person.
         """
         ...
 
     async def keep_submission(self, task: str, commit: str) -> None:
-        """Let other machines fetch a submission after it has left the task's branch."""
+        """Push a submission to a separate ref, so that other machines can fetch it after the task's branch moves."""
         ...
 
     async def store_receipt(self, merge: str, changes: Sequence[Change], sign: Sign) -> None:
-        """Sign that these changes are the work of a merge that has this merger's receipt, and share that."""
+        """Store and share a signed statement that the receipt of ``merge`` also covers these changes.
+
+        ``merge`` must have a receipt from this merger.
+        """
         ...
 
     async def extend_receipt(
         self, task: str, submission: str, change: Change, signer: tuple[Identity, ...], sign: Sign
     ) -> None:
-        """The same for one more change of a submission whose receipt any merger has stored."""
+        """Store and share a signed statement that a submission's receipt also covers one more change.
+
+        The receipt may have been stored by any merger.
+        """
         ...
 
 
 class MergeRepository(Protocol):
-    """The user's repository, with the remote that machines share if there is one.
+    """The git operations that a merger needs, on the user's repository and on the shared remote if there is one.
 
-    Every method may raise ``RepositoryError`` or ``OSError``. Neither is ever a task's fault.
+    Every method may raise ``RepositoryError`` or ``OSError``. No task is ever blamed for such an error.
     """
 
     @property
-    def place(self) -> str:
-        """Where the branches are, for messages: a folder, or the name of the remote."""
+    def location(self) -> str:
+        """The location of the branches, for messages: a folder, or the name of the remote."""
         ...
 
     @property
     def is_remote(self) -> bool:
-        """Whether the branches are those of a remote, so that reading them costs a call."""
+        """Whether the branches are on a remote, so that reading them takes a network call."""
         ...
 
     @property
     def machine(self) -> str:
-        """A few hex digits that differ between the places where checks run, and stay the same over a restart."""
+        """A few hex digits that identify the machine and repository where checks run. They survive a restart."""
         ...
 
     @property
-    def pull_commits(self) -> PullCommits:
-        """What only a project with pull requests needs."""
+    def pull_commits(self) -> PullRequestCommits:
+        """The writer of commits for pull requests. Only a project with pull requests needs it."""
         ...
 
-    def reserved(self) -> AbstractAsyncContextManager[bool]:
-        """Keeps the other mergers of this machine out, and yields False if one of them is here already. It removes
-        what earlier mergers have left behind, and at its end what this one has.
+    def reserve(self) -> AbstractAsyncContextManager[bool]:
+        """Lock out the other mergers of this machine. Yield False if one of them already holds the lock.
+
+        On entry, remove what earlier mergers have left behind. On exit, remove what this merger has left.
         """
         ...
 
     # --- branches -----------------------------------------------------------------------------------------------------
 
     async def tips(self, *branches: str) -> Mapping[str, str]:
-        """The newest commit of each of these branches that exists. Commits of a remote are fetched."""
+        """Return the newest commit of each of these branches that exists. Commits of a remote are fetched."""
         ...
 
-    async def main(self) -> str:
-        """The branch that is checked out, or the remote's default branch; empty if there is none."""
+    async def default_branch(self) -> str:
+        """Return the checked-out branch, or the remote's default branch. Return an empty string if there is none."""
         ...
 
-    async def checked_out(self, branch: str) -> str:
-        """The folder in which a branch is checked out; empty if there is none."""
+    async def find_checkout(self, branch: str) -> str:
+        """Return the folder in which a branch is checked out, or an empty string if there is none."""
         ...
 
     async def move(self, branch: str, commit: str, old: str) -> bool:
-        """Point a branch to ``commit``, unless it is checked out or no longer at ``old``. Returns whether it moved.
+        """Point a branch to ``commit``, unless it is checked out or no longer at ``old``. Return whether it moved.
 
         An empty ``old`` creates the branch, and an empty ``commit`` deletes it.
         """
         ...
 
-    async def pin(self, commit: str) -> None:
-        """Keep the target's recorded commit from being pruned, wherever the branch goes."""
+    async def pin_target(self, commit: str) -> None:
+        """Keep the target's recorded commit from being pruned, even if somebody moves the branch."""
         ...
 
-    async def forget(self, tasks: Sequence[str], tip: str) -> None:
-        """Delete those branches of these tasks that ``tip`` contains. Errors are ignored."""
+    async def delete_merged_branches(self, tasks: Sequence[str], tip: str) -> None:
+        """Delete the branches of these tasks that ``tip`` contains. Ignore errors."""
         ...
 
     async def former_commits(self, branch: str) -> set[str]:
-        """The commits that a branch has had, and has lost by an amend, a rebase or a reset. None for a remote."""
+        """Return the commits that a branch has lost through an amend, a rebase or a reset.
+
+        The set is empty for the branch of a remote.
+        """
         ...
 
-    async def refs_with(self, commits: Sequence[str]) -> list[str]:
-        """SWOOSH's refs, and its branches on the remote, that contain one of these commits."""
+    async def list_refs_containing(self, commits: Sequence[str]) -> list[str]:
+        """Return SWOOSH's refs, and its branches on the remote, that contain one of these commits."""
         ...
 
     # --- commits ------------------------------------------------------------------------------------------------------
 
-    async def has(self, commit: str, branch: str = "") -> bool:
-        """Whether this repository has a commit, if need be after fetching it or the ``branch`` that it is on.
+    async def fetch_if_missing(self, commit: str, branch: str = "") -> bool:
+        """Fetch a commit, or the ``branch`` that it is on, unless the repository has it. Return whether it now does.
 
         Raises:
-            RemoteAway: it is not here, and the remote did not answer.
+            RemoteUnavailable: the commit is missing, and the remote did not respond.
         """
         ...
 
     async def contains(self, tip: str, commit: str) -> bool:
-        """Whether ``commit`` is ``tip`` or one of its ancestors."""
+        """Return whether ``commit`` is ``tip`` or one of its ancestors."""
         ...
 
-    async def lacking(self, tip: str, commits: Collection[str]) -> set[str]:
-        """Those of these commits that are in this repository, and that ``tip`` does not contain."""
+    async def find_missing_from(self, tip: str, commits: Collection[str]) -> set[str]:
+        """Return the given commits that are in this repository, but that ``tip`` does not contain."""
         ...
 
-    async def shared_beyond(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
-        """The newest ancestors that ``commit`` has in common with any of ``others``, and that no tip contains."""
+    async def find_merge_bases_outside(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
+        """Return the newest ancestors that ``commit`` shares with ``others``, except those that ``tips`` contain."""
         ...
 
-    async def commits(self, names: Sequence[str]) -> list[Commit]:
-        """Those of these commits that are in this repository."""
+    async def read_commits(self, names: Sequence[str]) -> list[Commit]:
+        """Read these commits, and skip any that this repository lacks."""
         ...
 
-    async def edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
-        """What each change does to files. A renamed file is deleted and added."""
+    async def read_edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
+        """Return the edits that each change makes to files. A renamed file counts as deleted and added."""
         ...
 
-    async def change_id(self, change: Change) -> str:
-        """The id of a change, which stays the same on another base."""
+    async def compute_change_id(self, change: Change) -> str:
+        """Return the id of a change, which stays the same if the change is applied to another base."""
         ...
 
     async def tree(self, commit: str) -> str:
-        """The tree of a commit."""
+        """Return the id of a commit's tree."""
         ...
 
     async def changed_files(self, one: str, other: str) -> Sequence[str]:
-        """The files that differ between two commits. A renamed one is there under both names."""
+        """Return the files that differ between two commits. A renamed file is listed under both names."""
         ...
 
     async def history(
@@ -187,42 +211,46 @@ class MergeRepository(Protocol):
         paths: Sequence[str] = (),
         most: int = 0,
     ) -> list[Commit]:
-        """``tip`` and its ancestors, oldest first, except those that a commit in ``without`` contains.
+        """Return ``tip`` and its ancestors, oldest first, except those that a commit in ``without`` contains.
 
-        With ``paths``, only those that change one of these files against their first parent. With ``most``, only so
-        many of the newest ones.
+        With ``paths``, return only the commits that change one of these files compared with their first parent. With
+        ``most``, return at most that many of the newest commits.
         """
         ...
 
-    async def merge(self, onto: str, commit: str, rules: TaskRules) -> Merged | Conflict:
-        """Merge ``commit`` into ``onto``, and move no branch. If ``onto`` contains it already, the tree stays the same.
+    async def merge(self, onto: str, commit: str, rules: TaskRules) -> TrialMerge | MergeConflict:
+        """Merge ``commit`` into ``onto`` without moving a branch.
 
-        Entries that both sides have added to a changelog are all kept.
+        If ``onto`` already contains the commit, the tree stays the same. Entries that both sides have added to a
+        changelog are all kept.
         """
         ...
 
-    async def apply(self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True) -> Merged | Conflict:
-        """As ``merge``, for only a change. The result has none of the history on which that was made.
+    async def apply(
+        self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True
+    ) -> TrialMerge | MergeConflict:
+        """Apply a change to ``onto``, like a cherry-pick, without moving a branch.
 
-        Without ``runs_tools``, no package manager runs, so a conflict in a lock file stays one.
+        The result has none of the history on which the change was made. Without ``runs_tools``, no package manager
+        runs, so conflicts in lock files are not resolved.
         """
         ...
 
-    async def copy(self, original: str, tree: str, parent: str, message: str) -> str:
-        """Write a commit in the name of the author of ``original``, on no branch."""
+    async def copy_commit(self, original: str, tree: str, parent: str, message: str) -> str:
+        """Write a commit with the same author as ``original``, without moving a branch."""
         ...
 
     async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:
-        """Write a commit in the merger's name, on no branch. The message is kept exactly."""
+        """Write a commit in the merger's name with exactly this message, without moving a branch."""
         ...
 
     async def store_receipts(self, merges: Sequence[str], sign: Sign) -> None:
-        """Keep the receipts of these merges so that they also verify copies of the changes, such as a squash."""
+        """Store the receipts of these merges, so that they also verify copies of the changes, such as a squash."""
         ...
 
     async def check(self, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None) -> CheckResult:
         """Run the setup command and the check once, in a new workspace with the files of ``commit``.
 
-        ``on_start`` is called when that workspace exists, before any command runs.
+        ``on_start`` is called once the workspace exists, before any command runs.
         """
         ...

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from cluster.agents.git.command import Git, zero_ended
-from cluster.agents.git.merge import BASE, OURS, PLAIN_MERGE, THEIRS, Unmerged, Version, stage
+from cluster.agents.git.command import Git, join_nul_terminated
+from cluster.agents.git.merge import BASE, OURS, PLAIN_MERGE_OPTIONS, THEIRS, FileVersion, UnmergedFiles, stage_files
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.policy.ecosystems.files import LOCK_FILES
 from cluster.agents.policy.ecosystems.lock_upgrades import loses_upgrade
@@ -31,7 +31,7 @@ def are_lock_files(paths: Collection[str]) -> bool:
 
 
 class _Side(NamedTuple):
-    version: Version
+    version: FileVersion
     text: str
 
 
@@ -43,7 +43,7 @@ class LockConflict(NamedTuple):
     sides: tuple[_Side, _Side]
 
 
-async def choose_sides(git: Git, unmerged: Unmerged, commit: str, *, only_ours: bool) -> list[LockConflict] | None:
+async def choose_sides(git: Git, unmerged: UnmergedFiles, commit: str, *, only_ours: bool) -> list[LockConflict] | None:
     """During a merge of ``commit``, stage the version of each lock file from which its tool should start.
 
     The tool can only repeat what a side has done to its manifests. An upgrade in the lock file alone would be lost, so
@@ -56,7 +56,7 @@ async def choose_sides(git: Git, unmerged: Unmerged, commit: str, *, only_ours: 
     for path, stages in unmerged.items():
         if path not in locks or any(side not in stages or stages[side].mode != LOCK_MODE for side in (OURS, THEIRS)):
             return None
-        blobs = await git.blobs(each.object for each in stages.values())
+        blobs = await git.read_blobs(each.object for each in stages.values())
         texts = {name: blob.decode(errors="surrogateescape") for name, blob in zip(stages, blobs, strict=True)}
         first, second = (_Side(stages[x], texts[x]) for x in ((OURS, THEIRS) if path in theirs else (THEIRS, OURS)))
         conflicts.append(LockConflict(locks[path], texts.get(BASE, ""), (first, second)))
@@ -94,9 +94,11 @@ async def _updated(workspace: GitWorkspace, lock: LockFile, old: str) -> str | N
     return new if scanner().redact_text(added) == added else None
 
 
-async def _check_out(git: Git, files: Mapping[str, Version]) -> None:
-    await stage(git, files)
-    await git(*PLAIN_MERGE, "checkout-index", "--force", "--index", "-z", "--stdin", send=zero_ended(files))
+async def _check_out(git: Git, files: Mapping[str, FileVersion]) -> None:
+    await stage_files(git, files)
+    await git(
+        *PLAIN_MERGE_OPTIONS, "checkout-index", "--force", "--index", "-z", "--stdin", send=join_nul_terminated(files)
+    )
 
 
 async def _affected_locks(git: Git, base: str, side: str) -> dict[str, LockFile]:

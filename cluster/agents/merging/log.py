@@ -17,7 +17,7 @@ from cluster.agents.policy.merging.problems import full_text
 from cluster.agents.policy.merging.target import Target
 from cluster.agents.policy.refusals import is_chart_too_old
 from cluster.agents.policy.text import head, short_line, tail
-from cluster.agents.steps import refused_by, with_text
+from cluster.agents.steps import is_refused_by, propose_with_text
 from swoosh import limits
 from swoosh.client import Accepted, Outcome, Refused
 from swoosh.client.tasks import FinishedCheck, Seen, WorkLocation
@@ -153,7 +153,7 @@ class QueueLog:
         def step(failure: str) -> Awaitable[Outcome]:
             return self._board.finish_check(check._replace(failure=failure), idem_key=key)
 
-        outcome = await with_text(step, check.failure)
+        outcome = await propose_with_text(step, check.failure)
         if isinstance(outcome, Refused) and (outcome.findings or outcome.code == Code.INPUTS_INVALID):
             self._unrecorded = None  # it would never be accepted
         _require(outcome)
@@ -222,9 +222,9 @@ class QueueLog:
 
     async def _reopen(self, name: str, task: BoardTask, reason: str, step: Callable[..., Awaitable[Outcome]]) -> None:
         reason = head(reason, limits.TEXT_CHARS_MAX)
-        outcome = await with_text(partial(step, name, commit=task.commit), reason)
+        outcome = await propose_with_text(partial(step, name, commit=task.commit), reason)
         if isinstance(outcome, Refused) and outcome.findings:  # in the name of a file
-            outcome = await with_text(partial(step, name, commit=task.commit, files=()), reason)
+            outcome = await propose_with_text(partial(step, name, commit=task.commit, files=()), reason)
         _require(outcome)
 
     async def explain(self) -> None:
@@ -248,7 +248,7 @@ class QueueLog:
     async def delayed(self, name: str, task: BoardTask, why: MergeWarning | None) -> None:
         """Put on the board why one task waits, or that nothing is in its way any more."""
         step = partial(self._board.delay, name, task.commit, cause=why.code if why else None)
-        _require(await with_text(step, _delay_text(why)))
+        _require(await propose_with_text(step, _delay_text(why)))
 
 
 def _delay_text(why: MergeWarning | None) -> str:
@@ -263,6 +263,6 @@ def _recorded(outcome: Outcome) -> Recorded:
 
 
 def _require(outcome: Outcome) -> None:
-    if not isinstance(outcome, Accepted) and not refused_by(outcome, *OVERTAKEN):
+    if not isinstance(outcome, Accepted) and not is_refused_by(outcome, *OVERTAKEN):
         why = outcome if isinstance(outcome, Refused) else outcome.reason
         raise NotRecorded(f"nothing is merged now, because the cluster has not accepted a step: {why}")

@@ -1,4 +1,4 @@
-"""``PullCommits`` with real git: the commits of pull requests in the user's name, and their receipts."""
+"""``PullRequestCommits`` with real git: the commits of pull requests in the user's name, and their receipts."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from contextlib import suppress
 from dataclasses import replace
 
 from cluster.agents.git.branches import Branches, task_branch
-from cluster.agents.git.change_id import fingerprints
-from cluster.agents.git.command import MERGER, Git, GitError, signing_as
-from cluster.agents.git.user_commits import SigningFailed, UserCommits
+from cluster.agents.git.change_id import compute_fingerprints
+from cluster.agents.git.command import MERGER_NAME, Git, GitError, author_variables
+from cluster.agents.git.user_commits import SigningFailed, UserCommitWriter
 from cluster.agents.policy.commits.model import Change, SigningSettings
 from cluster.agents.receipts.change_format import Sign, signed_receipt
 from cluster.agents.receipts.format import Commit, Identity, parse_receipt
@@ -30,7 +30,7 @@ _AUTHOR = {"GIT_AUTHOR_NAME": "%an", "GIT_AUTHOR_EMAIL": "%ae", "GIT_AUTHOR_DATE
 
 
 class GitPullCommits:
-    """Implements ``PullCommits``, where the methods are described."""
+    """Implements ``PullRequestCommits``, where the methods are described."""
 
     def __init__(self, workspaces: Workspaces) -> None:
         self._workspaces, self._home = workspaces, workspaces.home
@@ -38,15 +38,17 @@ class GitPullCommits:
         self._git, self._receipts = self._branches.git, ReceiptStore(self._home.git_folder)
 
     async def signing_settings(self) -> SigningSettings:
-        """See ``PullCommits.signing_settings``."""
+        """See ``PullRequestCommits.signing_settings``."""
         asked, own = [
-            (await self._git.answer("config", "--type=bool", "--get", name))[1]
+            (await self._git.run_test("config", "--type=bool", "--get", name))[1]
             for name in ("swoosh.sign", "commit.gpgSign")
         ]
         return SigningSettings(asked == "true" if asked else None, own == "true")
 
-    async def accepted_message(self, task: str, base: str, rules: TaskRules, messages: Sequence[str]) -> str | None:
-        """See ``PullCommits.accepted_message``."""
+    async def choose_accepted_message(
+        self, task: str, base: str, rules: TaskRules, messages: Sequence[str]
+    ) -> str | None:
+        """See ``PullRequestCommits.choose_accepted_message``."""
         identity = (await self._user(sign=False)).identity
         try:
             found = await accepted_messages(
@@ -57,13 +59,15 @@ class GitPullCommits:
         return found[0]
 
     async def write(self, tree: str, parent: str, message: str, *, sign: bool, author_of: str | None = None) -> str:
-        """See ``PullCommits.write``."""
+        """See ``PullRequestCommits.write``."""
         user, clock = await self._user(sign=sign), self._workspaces.clock
         if author_of:
             layout = "--format=" + "".join(f"{each}%x00" for each in _AUTHOR.values())
             words = ("rev-list", "--no-walk", "--no-commit-header", "--encoding=UTF-8", layout, author_of)
-            author = dict(zip(_AUTHOR, await self._git.entries(*words), strict=True))
-            user = replace(user, git=user.git.having(**{name: value for name, value in author.items() if value}))
+            author = dict(zip(_AUTHOR, await self._git.read_entries(*words), strict=True))
+            user = replace(
+                user, git=user.git.with_variables(**{name: value for name, value in author.items() if value})
+            )
         if not sign:
             return await user.commit(tree, parent, message)
         writing = asyncio.ensure_future(user.commit(tree, parent, message))
@@ -74,30 +78,30 @@ class GitPullCommits:
         finally:
             await end_all([writing])
 
-    async def _user(self, *, sign: bool) -> UserCommits:
+    async def _user(self, *, sign: bool) -> UserCommitWriter:
         """A helper on a server may have no user. It then commits in the merger's name."""
         try:
-            return await UserCommits.read(self._home.top, sign=sign)
+            return await UserCommitWriter.from_checkout(self._home.top, sign=sign)
         except GitError as error:
             if sign:
                 raise SigningFailed(str(error)) from None
-        variables = signing_as(MERGER)
+        variables = author_variables(MERGER_NAME)
         identity = {name: value for name, value in variables.items() if not name.startswith("GIT_CONFIG")}
-        return UserCommits(Git(self._home.top, variables=variables), identity, signs=False)
+        return UserCommitWriter(Git(self._home.top, variables=variables), identity, signs=False)
 
     async def keep_submission(self, task: str, commit: str) -> None:
-        """See ``PullCommits.keep_submission``."""
+        """See ``PullRequestCommits.keep_submission``."""
         await self._branches.keep_submission(task, commit)
 
     async def store_receipt(self, merge: str, changes: Sequence[Change], sign: Sign) -> None:
-        """See ``PullCommits.store_receipt``."""
+        """See ``PullRequestCommits.store_receipt``."""
         (commit,) = (await read_commits(self._git, [merge])).values()
         await self._store(commit, changes, parse_receipt(commit).receipt.identities, sign)
 
     async def extend_receipt(
         self, task: str, submission: str, change: Change, signer: tuple[Identity, ...], sign: Sign
     ) -> None:
-        """See ``PullCommits.extend_receipt``."""
+        """See ``PullRequestCommits.extend_receipt``."""
         with suppress(GitError):
             await self._receipts.fetch(self._home.remote)
         for stored in await self._receipts.read():
@@ -107,7 +111,7 @@ class GitPullCommits:
                 return
 
     async def _store(self, merge: Commit, changes: Sequence[Change], signer: tuple[Identity, ...], sign: Sign) -> None:
-        found = await fingerprints(self._git, [(each.before, each.after) for each in changes if each.before])
+        found = await compute_fingerprints(self._git, [(each.before, each.after) for each in changes if each.before])
         await self._receipts.add([signed_receipt(merge, found, signer, sign)])
         with suppress(GitError):  # a remote may accept only branches; the next push includes this receipt
             await self._receipts.push(self._home.remote)

@@ -32,10 +32,12 @@ async def own_change(
     following, base = snapshot.following, task.base or began_on(task)
     tips, lost = [target.tip, *filter(None, [target.base_tip])], list[str]()
     if not (base and await repository.contains(target.tip, base)):
-        replaced = [each.id for each in await repository.commits(following.replaced)]
-        others = [base] if base and await repository.has(base) else replaced
-        lost = [each for each in await repository.shared_beyond(task.commit, others, tips) if each != task.commit]
-        if lost and (lost[1:] or await repository.shared_beyond(lost[0], lost, replaced)):
+        replaced = [each.id for each in await repository.read_commits(following.replaced)]
+        others = [base] if base and await repository.fetch_if_missing(base) else replaced
+        lost = [
+            each for each in await repository.find_merge_bases_outside(task.commit, others, tips) if each != task.commit
+        ]
+        if lost and (lost[1:] or await repository.find_merge_bases_outside(lost[0], lost, replaced)):
             return Entangled(lost[0])
     if following.removed:
         commits = await repository.history(task.commit, without=[*tips, *lost], first_parent=False)
@@ -50,4 +52,4 @@ async def carried_commit(repository: MergeRepository, original: Commit, tree: st
     """A commit with the author and message of ``original``. Its trailer makes it differ from every earlier copy."""
     message = re.sub(rf"(?m)^{_TRAILER}: .*\n?", "", original.message).rstrip()
     separator = "\n" if _LAST_TRAILER.search(message) else "\n\n"
-    return await repository.copy(original.id, tree, parent, f"{message}{separator}{_TRAILER}: {original.id}\n")
+    return await repository.copy_commit(original.id, tree, parent, f"{message}{separator}{_TRAILER}: {original.id}\n")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster.agents.checks.result import CheckResult, CheckStatus
-from cluster.agents.merging.interfaces import Merged, MergeRepository
+from cluster.agents.merging.interfaces import MergeRepository, TrialMerge
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.notes import Notes
 from cluster.agents.policy.merging.problems import Problem, files_rewritten
@@ -30,7 +30,7 @@ class RecordedChecks:
         self,
         snapshot: Snapshot,
         purpose: CheckPurpose,
-        merged: Merged,
+        merged: TrialMerge,
         tasks: Sequence[str] = (),
         *,
         retest: bool = False,

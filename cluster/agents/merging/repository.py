@@ -12,15 +12,15 @@ from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 
 from cluster.agents.checks.result import CheckResult, OnStart
-from cluster.agents.checks.running import check, remember_sandbox
-from cluster.agents.git.branches import RECORDED, Branches
-from cluster.agents.git.change_id import change_id
-from cluster.agents.git.command import MERGER, GitError, signing_as
-from cluster.agents.git.old_history import refs_with, remote_branches_with
+from cluster.agents.checks.running import run_check, store_sandbox_mode
+from cluster.agents.git.branches import RECORDED_TARGET_REF, Branches
+from cluster.agents.git.change_id import compute_change_id
+from cluster.agents.git.command import MERGER_NAME, GitError, author_variables
+from cluster.agents.git.old_history import list_refs_containing, list_remote_branches_containing
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.history import read_commits, read_edits, read_history
-from cluster.agents.merging.interfaces import Conflict, Merged
+from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
 from cluster.agents.merging.pull_request_commits import GitPullCommits
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.policy.commits.model import Change, Commit, FileEdit
@@ -45,7 +45,7 @@ class GitMergeRepository:
         """The version of a reflog, and the former commits that it has."""
 
     @property
-    def place(self) -> str:
+    def location(self) -> str:
         """The remote that machines share, or else the user's checkout."""
         return self._home.remote or str(self._home.top)
 
@@ -60,19 +60,19 @@ class GitMergeRepository:
         return digest_hex("folder", os.fsencode(f"{platform.node()}:{self._home.git_folder}"))[:8]
 
     @asynccontextmanager
-    async def reserved(self) -> AsyncIterator[bool]:
-        """See ``MergeRepository.reserved``."""
-        self._home.worktrees.mkdir(parents=True, exist_ok=True)
-        with (self._home.worktrees / "merge.lock").open("a") as file:
+    async def reserve(self) -> AsyncIterator[bool]:
+        """See ``MergeRepository.reserve``."""
+        self._home.cache_folder.mkdir(parents=True, exist_ok=True)
+        with (self._home.cache_folder / "merge.lock").open("a") as file:
             try:
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 yield False
                 return
-            for left in self._home.worktrees.glob("merge-*/"):  # up to version 0.6, mergers used worktrees
+            for left in self._home.cache_folder.glob("merge-*/"):  # up to version 0.6, mergers used worktrees
                 await self._git.succeeds("worktree", "remove", "--force", "--force", str(left))
             await self._workspaces.remove_abandoned()
-            remember_sandbox(self._home, self._workspaces.sandbox)
+            store_sandbox_mode(self._home, self._workspaces.sandbox)
             async with self.trial_merges:
                 yield True
 
@@ -80,24 +80,24 @@ class GitMergeRepository:
         """See ``MergeRepository.tips``."""
         return await self._branches.tips(*branches)
 
-    async def main(self) -> str:
-        """See ``MergeRepository.main``."""
-        return await self._branches.main()
+    async def default_branch(self) -> str:
+        """See ``MergeRepository.default_branch``."""
+        return await self._branches.default_branch()
 
-    async def checked_out(self, branch: str) -> str:
-        """See ``MergeRepository.checked_out``."""
-        return await self._branches.checked_out(branch)
+    async def find_checkout(self, branch: str) -> str:
+        """See ``MergeRepository.find_checkout``."""
+        return await self._branches.find_checkout(branch)
 
     async def move(self, branch: str, commit: str, old: str) -> bool:
         """See ``MergeRepository.move``."""
         return await self._branches.move(branch, commit, old)
 
-    async def pin(self, commit: str) -> None:
-        """See ``MergeRepository.pin``."""
-        await self._git("update-ref", "--create-reflog", "-m", "swoosh", RECORDED, commit)
+    async def pin_target(self, commit: str) -> None:
+        """See ``MergeRepository.pin_target``."""
+        await self._git("update-ref", "--create-reflog", "-m", "swoosh", RECORDED_TARGET_REF, commit)
 
-    async def forget(self, tasks: Sequence[str], tip: str) -> None:
-        """See ``MergeRepository.forget``."""
+    async def delete_merged_branches(self, tasks: Sequence[str], tip: str) -> None:
+        """See ``MergeRepository.delete_merged_branches``."""
         await self._branches.delete_merged(tasks, tip)
 
     async def former_commits(self, branch: str) -> set[str]:
@@ -114,42 +114,45 @@ class GitMergeRepository:
             self._former = version, frozenset(lost.split())
         return set(self._former[1])
 
-    async def refs_with(self, commits: Sequence[str]) -> list[str]:
-        """See ``MergeRepository.refs_with``."""
-        return [*await refs_with(self._branches, commits), *await remote_branches_with(self._branches, commits)]
+    async def list_refs_containing(self, commits: Sequence[str]) -> list[str]:
+        """See ``MergeRepository.list_refs_containing``."""
+        return [
+            *await list_refs_containing(self._branches, commits),
+            *await list_remote_branches_containing(self._branches, commits),
+        ]
 
-    async def has(self, commit: str, branch: str = "") -> bool:
-        """See ``MergeRepository.has``."""
-        if branch and self.is_remote and not await self._branches.has(commit):
+    async def fetch_if_missing(self, commit: str, branch: str = "") -> bool:
+        """See ``MergeRepository.fetch_if_missing``."""
+        if branch and self.is_remote and not await self._branches.has_commit(commit):
             await self._branches.tip(branch)
-        return await self._branches.obtain(commit)
+        return await self._branches.fetch_if_missing(commit)
 
     async def contains(self, tip: str, commit: str) -> bool:
         """See ``MergeRepository.contains``."""
         return await self._branches.contains(tip, commit)
 
-    async def lacking(self, tip: str, commits: Collection[str]) -> set[str]:
-        """See ``MergeRepository.lacking``."""
+    async def find_missing_from(self, tip: str, commits: Collection[str]) -> set[str]:
+        """See ``MergeRepository.find_missing_from``."""
         if not commits:
             return set()
         asked = "".join(f"{each}\n" for each in (*commits, f"^{tip}"))
         return set((await self._git("rev-list", "--ignore-missing", "--stdin", send=asked)).split()) & set(commits)
 
-    async def shared_beyond(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
-        """See ``MergeRepository.shared_beyond``."""
-        return await self._branches.shared_beyond(commit, others, tips)
+    async def find_merge_bases_outside(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
+        """See ``MergeRepository.find_merge_bases_outside``."""
+        return await self._branches.find_merge_bases_outside(commit, others, tips)
 
-    async def commits(self, names: Sequence[str]) -> list[Commit]:
-        """See ``MergeRepository.commits``."""
+    async def read_commits(self, names: Sequence[str]) -> list[Commit]:
+        """See ``MergeRepository.read_commits``."""
         return await read_commits(self._git, names)
 
-    async def edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
-        """See ``MergeRepository.edits``."""
+    async def read_edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
+        """See ``MergeRepository.read_edits``."""
         return await read_edits(self._git, changes)
 
-    async def change_id(self, change: Change) -> str:
-        """See ``MergeRepository.change_id``."""
-        return await change_id(self._git, await self._before(change), change.after)
+    async def compute_change_id(self, change: Change) -> str:
+        """See ``MergeRepository.compute_change_id``."""
+        return await compute_change_id(self._git, await self._before(change), change.after)
 
     async def _before(self, change: Change) -> str:
         return change.before or await self.commit(await self._git("mktree"), [], "No files\n")
@@ -162,7 +165,7 @@ class GitMergeRepository:
 
     async def changed_files(self, one: str, other: str) -> Sequence[str]:
         """See ``MergeRepository.changed_files``."""
-        return await self._git.entries("diff-tree", "-r", "-z", "--name-only", "--no-renames", one, other)
+        return await self._git.read_entries("diff-tree", "-r", "-z", "--name-only", "--no-renames", one, other)
 
     async def history(
         self,
@@ -176,21 +179,23 @@ class GitMergeRepository:
         """See ``MergeRepository.history``."""
         return await read_history(self._git, tip, without, first_parent=first_parent, paths=paths, most=most)
 
-    async def merge(self, onto: str, commit: str, rules: TaskRules) -> Merged | Conflict:
+    async def merge(self, onto: str, commit: str, rules: TaskRules) -> TrialMerge | MergeConflict:
         """See ``MergeRepository.merge``."""
         return await self.trial_merges.merge(onto, commit, rules)
 
-    async def apply(self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True) -> Merged | Conflict:
+    async def apply(
+        self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True
+    ) -> TrialMerge | MergeConflict:
         """See ``MergeRepository.apply``."""
         return await self.trial_merges.apply(
             onto, await self._before(change), change.after, rules, runs_tools=runs_tools
         )
 
-    async def copy(self, original: str, tree: str, parent: str, message: str) -> str:
-        """See ``MergeRepository.copy``."""
+    async def copy_commit(self, original: str, tree: str, parent: str, message: str) -> str:
+        """See ``MergeRepository.copy_commit``."""
         words = ("rev-list", "--no-walk", "--no-commit-header", "--encoding=UTF-8", "--format=%an%x00%ae%x00%aI%x00")
-        name, email, date = await self._git.entries(*words, original)
-        variables = signing_as(MERGER, **{"i18n.commitEncoding": "UTF-8"}) | {"GIT_AUTHOR_DATE": date}
+        name, email, date = await self._git.read_entries(*words, original)
+        variables = author_variables(MERGER_NAME, **{"i18n.commitEncoding": "UTF-8"}) | {"GIT_AUTHOR_DATE": date}
         for role in ("AUTHOR", "COMMITTER"):
             variables |= {f"GIT_{role}_NAME": name or "unknown", f"GIT_{role}_EMAIL": email}
         return await self._git("commit-tree", "--no-gpg-sign", "-p", parent, tree, send=message, **variables)
@@ -198,7 +203,7 @@ class GitMergeRepository:
     async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:
         """See ``MergeRepository.commit``."""
         words = [word for parent in dict.fromkeys(parents) for word in ("-p", parent)]
-        variables = signing_as(MERGER, **{"i18n.commitEncoding": "UTF-8"})
+        variables = author_variables(MERGER_NAME, **{"i18n.commitEncoding": "UTF-8"})
         return await self._git("commit-tree", "--no-gpg-sign", *words, tree, send=message, **variables)
 
     async def store_receipts(self, merges: Sequence[str], sign: Sign) -> None:
@@ -211,4 +216,4 @@ class GitMergeRepository:
 
     async def check(self, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None) -> CheckResult:
         """See ``MergeRepository.check``."""
-        return await check(self._workspaces, commit, rules, seconds, on_start)
+        return await run_check(self._workspaces, commit, rules, seconds, on_start)

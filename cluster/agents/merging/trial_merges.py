@@ -14,18 +14,18 @@ from itertools import islice, takewhile
 from pathlib import Path
 from typing import Self
 
-from cluster.agents.git.command import MERGER, Git, GitError, signing_as, temporary_folder
+from cluster.agents.git.command import MERGER_NAME, Git, GitError, author_variables, temporary_folder
 from cluster.agents.git.merge import (
-    PLAIN_MERGE,
-    Changelogs,
-    Version,
+    PLAIN_MERGE_OPTIONS,
+    ChangelogResolution,
+    FileVersion,
+    find_paths_with_attributes,
     merge_changelogs,
     merge_into_checkout,
     parse_unmerged,
-    stage,
-    with_attributes,
+    stage_files,
 )
-from cluster.agents.merging.interfaces import Conflict, Merged
+from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
 from cluster.agents.merging.lock_conflicts import LOCK_MODE, are_lock_files, choose_sides, regenerate
 from cluster.agents.policy.changelogs.merge import is_changelog
 from cluster.agents.workspace.factory import Workspaces
@@ -51,7 +51,11 @@ class TrialMerges:
 
     def __init__(self, workspaces: Workspaces) -> None:
         self._workspaces, self._git_folder = workspaces, workspaces.home.git_folder
-        self._variables = {**signing_as(MERGER, **_SETTINGS), "GIT_ATTR_NOSYSTEM": "1", "GIT_NO_REPLACE_OBJECTS": "1"}
+        self._variables = {
+            **author_variables(MERGER_NAME, **_SETTINGS),
+            "GIT_ATTR_NOSYSTEM": "1",
+            "GIT_NO_REPLACE_OBJECTS": "1",
+        }
         self._workspace: GitWorkspace | None = None
         self._regenerated: dict[str, str] = {}
         """The tree with new lock files, by the trees that were merged. A check counts only while it stays the same."""
@@ -62,14 +66,14 @@ class TrialMerges:
     async def __aexit__(self, *_: object) -> None:
         await self._close()
 
-    async def merge(self, onto: str, commit: str, rules: TaskRules) -> Merged | Conflict:
+    async def merge(self, onto: str, commit: str, rules: TaskRules) -> TrialMerge | MergeConflict:
         """Merge ``commit`` into ``onto``. The result is in the user's repository, on no ref.
 
         Raises:
             RepositoryError, OSError: git failed for another reason than a conflict.
         """
-        merged = await self._merge(onto, commit, rules, Changelogs.MERGE)
-        return await self._with_new_locks(merged, onto, commit, rules, Changelogs.MERGE)
+        merged = await self._merge(onto, commit, rules, ChangelogResolution.MERGE)
+        return await self._with_new_locks(merged, onto, commit, rules, ChangelogResolution.MERGE)
 
     async def apply(
         self,
@@ -77,10 +81,10 @@ class TrialMerges:
         base: str,
         commit: str,
         rules: TaskRules,
-        changelogs: Changelogs = Changelogs.APPLY,
+        changelogs: ChangelogResolution = ChangelogResolution.APPLY,
         *,
         runs_tools: bool = False,
-    ) -> Merged | Conflict:
+    ) -> TrialMerge | MergeConflict:
         """Apply the change from ``base`` to ``commit``, as a cherry-pick does. The result's only parent is ``onto``.
 
         The three commits need no common history. To revert a change, swap ``base`` and ``commit``. Only with
@@ -89,7 +93,7 @@ class TrialMerges:
         Raises:
             RepositoryError, OSError: git failed for another reason than a conflict.
         """
-        git = Git(self._git_folder).having(**self._variables)
+        git = Git(self._git_folder).with_variables(**self._variables)
         ours, before, after = (await git("rev-parse", *(f"{each}^{{tree}}" for each in (onto, base, commit)))).split()
         if ours in (before, after):
             return await _commit(git, after, onto)
@@ -98,27 +102,31 @@ class TrialMerges:
         merged = await self._merge(one, other, rules, changelogs)
         if runs_tools:
             merged = await self._with_new_locks(merged, one, other, rules, changelogs)
-        if isinstance(merged, Conflict):
+        if isinstance(merged, MergeConflict):
             return merged
         return merged._replace(commit=(await _commit(git, merged.tree, onto)).commit)
 
-    async def _merge(self, onto: str, commit: str, rules: TaskRules, how: Changelogs) -> Merged | Conflict:
+    async def _merge(
+        self, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution
+    ) -> TrialMerge | MergeConflict:
         try:
             with temporary_folder(self._git_folder) as empty:
                 merged = await self._without_checkout(empty, onto, commit, how)
             return await self._in_workspace(onto, commit, rules, how) if merged is None else merged
         except GitError as error:
             if _UNRELATED in str(error).rpartition("\n")[2]:
-                return Conflict(())
+                return MergeConflict(())
             raise
 
-    async def _without_checkout(self, empty: Path, onto: str, commit: str, how: Changelogs) -> Merged | Conflict | None:
+    async def _without_checkout(
+        self, empty: Path, onto: str, commit: str, how: ChangelogResolution
+    ) -> TrialMerge | MergeConflict | None:
         """None if the merge needs a workspace. In the ``empty`` folder, git reads no attributes of the user's files."""
         places = {"GIT_DIR": str(self._git_folder), "GIT_WORK_TREE": str(empty), "GIT_INDEX_FILE": str(empty / "index")}
-        git = Git(empty).having(**self._variables, **places)
+        git = Git(empty).with_variables(**self._variables, **places)
         try:
             words = ("merge-tree", "--write-tree", "--messages", "-z", onto, commit)
-            is_clean, printed = await git.answer(*PLAIN_MERGE, *words)
+            is_clean, printed = await git.run_test(*PLAIN_MERGE_OPTIONS, *words)
         except GitError as error:
             if _UNRELATED in str(error):
                 raise
@@ -129,11 +137,15 @@ class TrialMerges:
             return None
         notes = _notes(fields)
         merged_by_line = {path for kind, paths in notes if kind == "Auto-merging" for path in paths}
-        if how is not Changelogs.MERGE:  # the driver `union` would bring in the neighbouring entries of other changes
+        if (
+            how is not ChangelogResolution.MERGE
+        ):  # the driver `union` would bring in the neighbouring entries of other changes
             merged_by_line = {path for path in merged_by_line if not is_changelog(path)}
         if merged_by_line:
             await git("read-tree", onto)
-            if await with_attributes(git.having(GIT_ATTR_SOURCE=onto), merged_by_line, "merge", "filter"):
+            if await find_paths_with_attributes(
+                git.with_variables(GIT_ATTR_SOURCE=onto), merged_by_line, "merge", "filter"
+            ):
                 return None
         if not is_clean:
             resolved = await merge_changelogs(git, unmerged, how)
@@ -143,11 +155,13 @@ class TrialMerges:
             if not resolved:
                 return None
             await git("read-tree", tree)
-            await stage(git, resolved)
+            await stage_files(git, resolved)
             return (await _commit(git, await git("write-tree"), onto, commit))._replace(resolved=tuple(resolved))
         return await _commit(git, tree, onto, commit)
 
-    async def _in_workspace(self, onto: str, commit: str, rules: TaskRules, how: Changelogs) -> Merged | Conflict:
+    async def _in_workspace(
+        self, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution
+    ) -> TrialMerge | MergeConflict:
         is_reusable = False
         try:
             if self._workspace is None:
@@ -161,13 +175,15 @@ class TrialMerges:
             if not is_reusable:
                 await self._close()
 
-    async def _merge_files(self, workspace: GitWorkspace, onto: str, commit: str, how: Changelogs) -> Merged | Conflict:
-        git = workspace.sandboxed_git().having(**self._variables)
+    async def _merge_files(
+        self, workspace: GitWorkspace, onto: str, commit: str, how: ChangelogResolution
+    ) -> TrialMerge | MergeConflict:
+        git = workspace.sandboxed_git().with_variables(**self._variables)
         if unmerged := await merge_into_checkout(git, commit, "--no-ff", changelogs=how):
             return _conflict(unmerged, "HEAD", commit)
         return await self._export_index(workspace, git, onto, commit)
 
-    async def _export_index(self, workspace: GitWorkspace, git: Git, onto: str, commit: str) -> Merged:
+    async def _export_index(self, workspace: GitWorkspace, git: Git, onto: str, commit: str) -> TrialMerge:
         merged = await _commit(git, await git("write-tree"), onto, commit)
         ref = f"refs/swoosh/merging/{workspace.folder.name}"
         await workspace.export(merged.commit, ref)
@@ -175,12 +191,12 @@ class TrialMerges:
         return merged
 
     async def _with_new_locks(
-        self, merged: Merged | Conflict, onto: str, commit: str, rules: TaskRules, how: Changelogs
-    ) -> Merged | Conflict:
+        self, merged: TrialMerge | MergeConflict, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution
+    ) -> TrialMerge | MergeConflict:
         """The merge again if only lock files conflict, and their tools can resolve that."""
-        if isinstance(merged, Merged) or not are_lock_files(merged.files):
+        if isinstance(merged, TrialMerge) or not are_lock_files(merged.files):
             return merged
-        git = Git(self._git_folder).having(**self._variables)
+        git = Git(self._git_folder).with_variables(**self._variables)
         sides = (onto, commit, await git("merge-base", onto, commit))
         trees = await git("rev-parse", *(f"{each}^{{tree}}" for each in sides))
         tree = self._regenerated.get(trees)
@@ -191,12 +207,14 @@ class TrialMerges:
         self._regenerated[trees] = tree
         return (await _commit(git, tree, onto, commit))._replace(resolved=merged.files)
 
-    async def _regenerate(self, onto: str, commit: str, rules: TaskRules, how: Changelogs) -> str | None:
+    async def _regenerate(self, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution) -> str | None:
         workspace = await self._workspaces.open_clean("lock", onto, rules, setup=False)
         try:
-            git = workspace.sandboxed_git().having(**self._variables)
+            git = workspace.sandboxed_git().with_variables(**self._variables)
             unmerged = await merge_into_checkout(git, commit, "--no-ff", changelogs=how)
-            if (locks := await choose_sides(git, unmerged, commit, only_ours=how is not Changelogs.MERGE)) is None:
+            if (
+                locks := await choose_sides(git, unmerged, commit, only_ours=how is not ChangelogResolution.MERGE)
+            ) is None:
                 return None
             merged = await self._export_index(workspace, git, onto, commit)
             if (files := await regenerate(workspace, git, locks)) is None:
@@ -204,10 +222,12 @@ class TrialMerges:
         finally:
             await workspace.discard()
         with temporary_folder(self._git_folder) as folder:
-            git = Git(self._git_folder).having(**self._variables, GIT_INDEX_FILE=str(folder / "index"))
+            git = Git(self._git_folder).with_variables(**self._variables, GIT_INDEX_FILE=str(folder / "index"))
             await git("read-tree", merged.tree)
             for path, text in files.items():
-                await stage(git, {path: Version(LOCK_MODE, await git("hash-object", "-w", "--stdin", send=text))})
+                await stage_files(
+                    git, {path: FileVersion(LOCK_MODE, await git("hash-object", "-w", "--stdin", send=text))}
+                )
             return await git("write-tree")
 
     async def _close(self) -> None:
@@ -216,9 +236,9 @@ class TrialMerges:
             await workspace.discard()
 
 
-async def _commit(git: Git, tree: str, *parents: str) -> Merged:
+async def _commit(git: Git, tree: str, *parents: str) -> TrialMerge:
     words = [word for parent in dict.fromkeys(parents) for word in ("-p", parent)]
-    return Merged(await git("commit-tree", "--no-gpg-sign", "-m", _MESSAGE, *words, tree), tree)
+    return TrialMerge(await git("commit-tree", "--no-gpg-sign", "-m", _MESSAGE, *words, tree), tree)
 
 
 def _notes(fields: Iterable[str]) -> list[tuple[str, list[str]]]:
@@ -230,7 +250,7 @@ def _notes(fields: Iterable[str]) -> list[tuple[str, list[str]]]:
     return found
 
 
-def _conflict(paths: Iterable[str], *sides: str) -> Conflict:
+def _conflict(paths: Iterable[str], *sides: str) -> MergeConflict:
     """Git names a file ``FILE~SIDE`` if the other side has a folder or a link in its place."""
     suffix = re.compile(rf"~(?:{'|'.join(map(re.escape, sides))})$")
-    return Conflict(tuple(sorted({suffix.sub("", path) for path in paths})))
+    return MergeConflict(tuple(sorted({suffix.sub("", path) for path in paths})))

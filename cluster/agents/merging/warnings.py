@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.agents.policy.merging.problems import Problem, full_text
 from cluster.agents.policy.text import head
-from cluster.agents.steps import FORBIDDEN
+from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
 from swoosh import limits
 from swoosh.client import Accepted, Board, Outcome, Refused
 from swoosh.state import MergeQueue, MergeWarning
@@ -88,5 +88,5 @@ class Warnings:
         text, advice, detail = (head(x, limits.TEXT_CHARS_MAX) for x in (warning.text, warning.advice, warning.detail))
         outcome = await self._board.warn(replace(warning, text=text or warning.code, advice=advice, detail=detail))
         if isinstance(outcome, Refused) and outcome.findings:
-            return await self._board.warn(replace(warning, text=FORBIDDEN, advice="", detail=""))
+            return await self._board.warn(replace(warning, text=FORBIDDEN_TEXT_PLACEHOLDER, advice="", detail=""))
         return outcome

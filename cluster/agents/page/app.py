@@ -48,7 +48,7 @@ def application(page: Page) -> web.Application:
     """The page server, not yet listening."""
     membership = page.home.membership
     app = guarded_application(
-        lambda: token_of(page.home), lambda: node_reads.Nodes(membership().endpoints, membership().token())
+        lambda: token_of(page.home), lambda: node_reads.Nodes(membership().endpoints, membership().read_token())
     )
     app[PAGE], app[actions.BOARD] = page, page.board
     app[diffs.LISTINGS] = {}

@@ -9,7 +9,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.agents.git.branches import Branches
-from cluster.agents.home import Home, keys_to_trust
+from cluster.agents.home import Home, read_trusted_keys
 from cluster.agents.page.context import PAGE
 from cluster.agents.page.responses import PageError, as_sentence, json_response, parameter
 from cluster.agents.policy.text import SHORT, one_line
@@ -56,7 +56,7 @@ async def get_receipt(request: web.Request) -> web.Response:
     if name not in tasks or not tasks[name].merged:
         raise PageError(HTTPStatus.NOT_FOUND, f"There is no merged task {one_line(name)}, and so no receipt.")
     commit, branches = tasks[name].merged, Branches(page.home.git_folder, page.home.remote)
-    if not await branches.obtain(commit):
+    if not await branches.fetch_if_missing(commit):
         return json_response(ReceiptView(ReceiptStatus.MISSING, "This repository lacks the merge commit.", commit))
     found, revision = await _audit_batch(page.home, branches, commit, rules.target)
     merge = _merge_at(found, commit)
@@ -74,8 +74,8 @@ async def get_receipt(request: web.Request) -> web.Response:
 
 async def _audit_batch(home: Home, branches: Branches, commit: str, target: str) -> tuple[Audit, str]:
     """Audit a merge and the rest of its batch, whose last commit has the checked tree. Also returns that range."""
-    trust = parse_trust(await keys_to_trust(home))
-    has_parent = await branches.has(f"{commit}~1")
+    trust = parse_trust(await read_trusted_keys(home))
+    has_parent = await branches.has_commit(f"{commit}~1")
 
     async def until(end: str) -> tuple[Audit, str]:
         history = await read_history(home.top, [f"{commit}~1..{end}" if has_parent else end])

@@ -37,7 +37,7 @@ async def serving(
     """
     membership, earlier = home.membership(), stored_port(home)
     async with AsyncExitStack() as stack:
-        client = await stack.enter_async_context(membership.client(home.key(), Policy(budget=CLUSTER_SECONDS)))
+        client = await stack.enter_async_context(membership.open_client(home.key(), Policy(budget=CLUSTER_SECONDS)))
         page = Page(home, Board(client, membership.project), clock, log)
         ports = [wanted_port] if wanted_port else list(filter(None, [earlier, *usual_ports(home)]))
         port = await stack.enter_async_context(listening(application(page), ports))

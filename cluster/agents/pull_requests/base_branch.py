@@ -7,8 +7,8 @@ on which the rule is removed. That needs no check, and nothing waits for it.
 from __future__ import annotations
 
 from cluster.agents.git.branches import task_branch
-from cluster.agents.interfaces import RemoteAway, RepositoryError
-from cluster.agents.merging.interfaces import Conflict, MergeRepository
+from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
+from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.warnings import Warnings
 from cluster.agents.policy.commits.model import Change
 from cluster.agents.policy.merging.problems import Problem
@@ -41,7 +41,9 @@ class BaseBranch:
         rules, branch = board.rules, board.rules.target or TARGET
         tips = await self._repository.tips(branch, rules.base) if rules.base else {}
         if rules.base not in tips:
-            lacks = f"{self._repository.place} has no branch {rules.base}" if rules.base else "the rules name no branch"
+            lacks = (
+                f"{self._repository.location} has no branch {rules.base}" if rules.base else "the rules name no branch"
+            )
             raise RepositoryError(f"pull requests need a base, and {lacks}; push it, or use `swoosh up --base BRANCH`")
         target = Target(branch, tips.get(branch, ""), tips[rules.base], rules)
         if rules.delivery and target != self._left:
@@ -64,7 +66,7 @@ class BaseBranch:
                 await self._may_move(target, queue) and await repository.move(target.branch, tip, target.tip)
             ):
                 return
-        except RemoteAway:
+        except RemoteUnavailable:
             return
         except RepositoryError as error:
             self._left = target
@@ -74,7 +76,7 @@ class BaseBranch:
         self._warnings.clear(Problem.TARGET_AHEAD)
         self._warnings.clear(Problem.TARGET_BEHIND)
         if (queue.branch, queue.commit, queue.resetting) != (target.branch, tip, False):
-            await repository.pin(tip)
+            await repository.pin_target(tip)
             await self._board.target_moved(target.branch, tip, previous=queue.commit, resets=queue.resets)
 
     async def _may_move(self, target: Target, queue: MergeQueue) -> bool:
@@ -97,7 +99,7 @@ class BaseBranch:
 async def contains_delivered_change(repository: MergeRepository, base: Target, name: str, task: BoardTask) -> bool:
     """Return whether ``base`` has all of a task's delivered change. An empty change never counts."""
     work = delivered_work(name, task)
-    if not await repository.has(work.head, task_branch(name)):
+    if not await repository.fetch_if_missing(work.head, task_branch(name)):
         return False
     change = await delivered_change(repository, work, base.tip)
     if change.before is None or (work.base and not await repository.changed_files(change.before, change.after)):
@@ -108,4 +110,4 @@ async def contains_delivered_change(repository: MergeRepository, base: Target, n
 async def contains_change(repository: MergeRepository, commit: str, change: Change, rules: TaskRules) -> bool:
     """Return whether a commit has all of a change, so that applying the change again does nothing."""
     again = await repository.apply(commit, change, rules, runs_tools=False)
-    return not isinstance(again, Conflict) and again.tree == await repository.tree(commit)
+    return not isinstance(again, MergeConflict) and again.tree == await repository.tree(commit)

@@ -12,7 +12,7 @@ from contextlib import suppress
 from cluster.agents.forges.interface import Forge, NotFound
 from cluster.agents.git.branches import task_branch
 from cluster.agents.merge_queue.batches import Batches
-from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
+from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.merging.log import Snapshot
 from cluster.agents.policy.merging.target import Target
 from cluster.agents.policy.tasks.unmerged_dependencies import recorded_dependencies
@@ -55,12 +55,12 @@ class PullConflicts:
         commit, since = self._empty.pop(name, (None, 0.0))
         merged = await self._merge(snapshot, target, name, record.pushed)
         files = await self._files(target, merged)
-        is_in_base = isinstance(merged, Merged) and not files
+        is_in_base = isinstance(merged, TrialMerge) and not files
         if merged and not files:  # it may have been merged since, or people may have added to it or solved a conflict
             head = await self._head(record.number, target)
             merged = await self._merge(snapshot, target, name, head) if head else None
             files = await self._files(target, merged)
-        if isinstance(merged, Conflict):
+        if isinstance(merged, MergeConflict):
             return True
         if is_in_base and merged and not files:  # not if people have made it empty, by giving up its change
             self._empty[name] = record.pushed, since if commit == record.pushed else self._clock.monotonic()
@@ -85,18 +85,20 @@ class PullConflicts:
                         return True
         return False
 
-    async def _files(self, target: Target, merged: Merged | Conflict | None) -> frozenset[str]:
+    async def _files(self, target: Target, merged: TrialMerge | MergeConflict | None) -> frozenset[str]:
         """The files that a merge changes, if it has succeeded."""
-        if not isinstance(merged, Merged):
+        if not isinstance(merged, TrialMerge):
             return frozenset()
         return frozenset(await self._repository.changed_files(target.tip, merged.commit))
 
-    async def _merge(self, snapshot: Snapshot, target: Target, name: str, commit: str) -> Merged | Conflict | None:
+    async def _merge(
+        self, snapshot: Snapshot, target: Target, name: str, commit: str
+    ) -> TrialMerge | MergeConflict | None:
         """The merge as a forge would make it, for which entries of changelogs conflict. None without the commit."""
-        if not await self._repository.has(commit, task_branch(name)):
+        if not await self._repository.fetch_if_missing(commit, task_branch(name)):
             return None
         merged = await self._batches.merge(target.tip, commit, snapshot)
-        return Conflict(merged.resolved) if isinstance(merged, Merged) and merged.resolved else merged
+        return MergeConflict(merged.resolved) if isinstance(merged, TrialMerge) and merged.resolved else merged
 
     async def _head(self, number: int, target: Target) -> str | None:
         """The newest commit of a request that is still open for the base branch."""

@@ -179,8 +179,8 @@ class Deliveries:
 
     async def _deliver(self, job: _Job) -> Progress:
         name, task = job.name, job.task
-        if not (task.is_delivered or await self._repository.has(task.commit, task.branch)):
-            raise RepositoryError(f"{self._repository.place} lacks its commit {task.commit}")
+        if not (task.is_delivered or await self._repository.fetch_if_missing(task.commit, task.branch)):
+            raise RepositoryError(f"{self._repository.location} lacks its commit {task.commit}")
         target, branch = await self._trials.read(job.snapshot, job.target, name)
         job = replace(job, target=target)
         if name not in self._examined or self._examined[name][0] != job.inputs:
@@ -323,7 +323,7 @@ class Deliveries:
             await repository.move(kept_branch(name, old), old, "")
         if not await repository.move(task_branch(name), commit, old):
             if (await repository.tips(task_branch(name))).get(task_branch(name), "") == old:
-                raise RepositoryError(f"{task_branch(name)} is checked out in {repository.place}, and cannot move")
+                raise RepositoryError(f"{task_branch(name)} is checked out in {repository.location}, and cannot move")
             return False
         if pull and rewrite and rewrite.folded:
             with suppress(Forbidden):

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.interface import Forge
 from cluster.agents.merge_queue.batches import Batches
-from cluster.agents.merging.interfaces import REMOTE_LOOK_SECONDS, MergeRepository
+from cluster.agents.merging.interfaces import REMOTE_POLL_SECONDS, MergeRepository
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.messages import Messages
 from cluster.agents.merging.notes import Notes
@@ -72,7 +72,7 @@ class PullRequestDriver:
         """
         merges, now, last = snapshot.board.count_in(TaskState.MERGED), self._clock.monotonic(), self._last_read
         is_current = (
-            last and (last.base.rules, last.merges) == (snapshot.rules, merges) and now < last.at + REMOTE_LOOK_SECONDS
+            last and (last.base.rules, last.merges) == (snapshot.rules, merges) and now < last.at + REMOTE_POLL_SECONDS
         )
         if not (last and is_current) or self._deliveries.are_due(snapshot):
             last = self._last_read = _BaseRead(await self._base_branch.sync(), merges, now)

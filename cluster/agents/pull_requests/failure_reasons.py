@@ -17,13 +17,15 @@ from swoosh.state import BoardTask, ConflictCause, ConflictSource
 async def dropped_base(repository: MergeRepository, task: BoardTask, target: Target) -> ConflictReport | None:
     """The conflict of a submission that would bring commits with it which the base branch lacks."""
     base = began_on(task)
-    if not (base and await repository.has(base)):
+    if not (base and await repository.fetch_if_missing(base)):
         return None
-    lacking = await repository.commits(await repository.shared_beyond(task.commit, [base], [target.tip]))
+    lacking = await repository.read_commits(
+        await repository.find_merge_bases_outside(task.commit, [base], [target.tip])
+    )
     if all(map(is_start, lacking)):
         return None
     reason = (
-        f"it builds on commits that {target.branch} in {repository.place} lacks, up to {base[:SHORT]}; "
+        f"it builds on commits that {target.branch} in {repository.location} lacks, up to {base[:SHORT]}; "
         "the next attempt leaves them out"
     )
     return ConflictReport(ConflictSource(ConflictCause.DROPPED_BASE, base), reason)

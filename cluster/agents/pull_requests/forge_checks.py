@@ -105,7 +105,7 @@ class PullChecks:
         tip = (await self._repository.tips(branch)).get(branch)
         found = [tip] if tip else []
         while 0 < len(found) < BASE_COMMITS:
-            parents = [each.parents[0] for each in await self._repository.commits(found[-1:]) if each.parents]
+            parents = [each.parents[0] for each in await self._repository.read_commits(found[-1:]) if each.parents]
             if not parents:
                 break
             found += parents

@@ -11,7 +11,7 @@ from contextlib import suppress
 from cluster.agents.forges.policy.items import Pull
 from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.merging.interfaces import Conflict, MergeRepository
+from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.log import Recorded
 from cluster.agents.merging.messages import Messages
 from cluster.agents.merging.warnings import Warnings
@@ -80,7 +80,12 @@ class PullMerges:
         repository, record = self._repository, tasks[name].pull_request
         included = [each for each in recorded_dependencies(tasks[name]) if each.commit]
         waiting = [x.task for x in included if tasks[x.task].is_delivered and tasks[x.task].commit == x.commit]
-        if not (waiting and record and record.content and await repository.has(record.pushed, task_branch(name))):
+        if not (
+            waiting
+            and record
+            and record.content
+            and await repository.fetch_if_missing(record.pushed, task_branch(name))
+        ):
             return
         first = (await repository.history(record.content.base, most=len(included)))[0]
         if not await contains_change(repository, merged, Change(first.parents[0], record.pushed), base.rules):
@@ -95,18 +100,20 @@ class PullMerges:
         if self._is_base(task_branch(name)):  # the forge would close the requests that go to it
             return
         with suppress(RepositoryError):
-            for each in await self._repository.commits(list(dict.fromkeys(filter(None, commits)))):
-                await self._repository.forget([name], each.id)
+            for each in await self._repository.read_commits(list(dict.fromkeys(filter(None, commits)))):
+                await self._repository.delete_merged_branches([name], each.id)
 
     async def _arrival(self, name: str, task: BoardTask, pull: Pull, base: Target, merged: str | None) -> Arrival:
         """What the base branch has of the recorded work. ``merged`` is the forge's commit, if that branch has it."""
         repository, work, after = self._repository, delivered_work(name, task), merged or base.tip
-        if not await repository.has(work.head, task_branch(name)):  # people have replaced it, and it is deleted
+        if not await repository.fetch_if_missing(
+            work.head, task_branch(name)
+        ):  # people have replaced it, and it is deleted
             return Arrival.ALTERED if merged else Arrival.MISSING
         change = await delivered_change(repository, work, base.tip)
         files = frozenset(await repository.changed_files(change.before or after, change.after))
         again = await repository.apply(after, change, base.rules, runs_tools=False)
-        if isinstance(again, Conflict):
+        if isinstance(again, MergeConflict):
             remainder = Remainder(files, conflicts=frozenset(again.files))
         else:
             remainder = Remainder(files, lacking=frozenset(await repository.changed_files(after, again.commit)))
@@ -118,7 +125,7 @@ class PullMerges:
 
     async def _has_additions(self, head: str, pull: Pull) -> bool:
         repository = self._repository
-        if not pull.head or pull.head == head or not await repository.has(pull.head, pull.branch):
+        if not pull.head or pull.head == head or not await repository.fetch_if_missing(pull.head, pull.branch):
             return False
         added = (
             await repository.history(pull.head, without=[head]) if await repository.contains(pull.head, head) else []
@@ -127,11 +134,13 @@ class PullMerges:
 
     async def _sign_new_context(self, name: str, task: BoardTask, change: Change, merged: str, base: Target) -> None:
         """A squash or a rebase onto other lines of context gives another id, although it is the same change."""
-        repository, (commit,) = self._repository, await self._repository.commits([merged])
-        if len(commit.parents) != 1 or await repository.change_id(commit.change) == await repository.change_id(change):
+        repository, (commit,) = self._repository, await self._repository.read_commits([merged])
+        if len(commit.parents) != 1 or await repository.compute_change_id(
+            commit.change
+        ) == await repository.compute_change_id(change):
             return
         own = await repository.apply(commit.parents[0], change, base.rules, runs_tools=False)
-        if not isinstance(own, Conflict) and own.tree == commit.tree and task.pull_request:
+        if not isinstance(own, MergeConflict) and own.tree == commit.tree and task.pull_request:
             signer, sign = await self._messages.signer(), self._messages.sign
             await repository.pull_commits.extend_receipt(name, task.pull_request.commit, commit.change, signer, sign)
 
@@ -143,7 +152,7 @@ async def unrecorded_delivery(repository: MergeRepository, name: str, task: Boar
     """
     if pull.head == task.commit:
         return Record(task.commit)
-    if not (task.commit and pull.head and await repository.has(pull.head, pull.branch)):
+    if not (task.commit and pull.head and await repository.fetch_if_missing(pull.head, pull.branch)):
         return None
     if await repository.contains(pull.head, task.commit):
         return Record(task.commit)
@@ -151,6 +160,6 @@ async def unrecorded_delivery(repository: MergeRepository, name: str, task: Boar
         trailer = trailer_in(each.message)
         if trailer and trailer.name == ChangeName.of(name, task.commit) and len(each.parents) == 1:
             # This commit may be only a part of the change. That will do to compare it with the merge.
-            fits = pull.state == PullState.MERGED and trailer.fits(await repository.change_id(each.change))
+            fits = pull.state == PullState.MERGED and trailer.fits(await repository.compute_change_id(each.change))
             return Record(task.commit, content=PullContent(each.parents[0], each.id) if fits else None)
     return None

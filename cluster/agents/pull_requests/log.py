@@ -13,7 +13,7 @@ from cluster.agents.forges.policy.comments import person
 from cluster.agents.merging.log import OVERTAKEN, NotRecorded, Recorded
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.agents.pull_requests.policy.decision import Decline, Record, Reopen, RequestChanges, Steer
-from cluster.agents.steps import FORBIDDEN, refused_by, with_text
+from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER, is_refused_by, propose_with_text
 from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Board, Outcome
 from swoosh.state import BoardTask, LineComment
@@ -41,7 +41,7 @@ class PullLog:
 
     async def merge_missed(self, name: str, number: int, reason: str) -> Recorded:
         """Report that the forge has merged a task's request, and that the base branch lacks its change."""
-        outcome = await with_text(partial(self._board.merge_missed, name, number), reason)
+        outcome = await propose_with_text(partial(self._board.merge_missed, name, number), reason)
         if is_chart_too_old(outcome):
             return Recorded.UNSUPPORTED
         return Recorded.YES if was_accepted(outcome) else Recorded.OVERTAKEN
@@ -65,7 +65,7 @@ class PullLog:
         match step:
             case Reopen(reason):
                 return was_accepted(
-                    await with_text(partial(board.reopen, name, commit=task.commit, failed=True), reason)
+                    await propose_with_text(partial(board.reopen, name, commit=task.commit, failed=True), reason)
                 )
             case RequestChanges(by, said):
                 send = partial(
@@ -76,7 +76,7 @@ class PullLog:
                 send = partial(board.declined, name, task.pull_request.number, events=said.events)
             case Steer(action, by, said):
                 send = partial(relay_steering, board, AtForge(person(forge, by), said.events, task), name, action)
-        return was_accepted(await with_text(send, step.said.text))
+        return was_accepted(await propose_with_text(send, step.said.text))
 
     async def claim_comment(self, name: str, task: BoardTask, marker: str) -> bool:
         """Try to become the one helper that posts a missing comment. If that fails, try again later."""
@@ -85,7 +85,7 @@ class PullLog:
     async def _request_changes(
         self, name: str, at_forge: AtForge, comments: Sequence[LineComment], text: str
     ) -> Outcome:
-        allowed = () if text is FORBIDDEN else comments  # the forbidden text may be in one of them
+        allowed = () if text is FORBIDDEN_TEXT_PLACEHOLDER else comments  # the forbidden text may be in one of them
         return await relay(self._board, at_forge, Reject.of(name, at_forge.task.commit, text, allowed))
 
 
@@ -102,4 +102,4 @@ def was_accepted(outcome: Outcome) -> bool:
 
 def was_overtaken(outcome: Outcome) -> bool:
     """Return whether the cluster refused a step only because another helper was faster."""
-    return refused_by(outcome, *_OVERTAKEN)
+    return is_refused_by(outcome, *_OVERTAKEN)

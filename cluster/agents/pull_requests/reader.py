@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from cluster.agents.credentials import HELD
+from cluster.agents.credentials import CREDENTIALS
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable, NotFound
 from cluster.agents.forges.policy.branch_rules import RulesForbidden
 from cluster.agents.forges.policy.items import Conversation, ForgeCheck, Pull, Reviews
@@ -227,7 +227,7 @@ class PullReader:
     async def _log_of(self, check: ForgeCheck) -> str:
         """The failure is passed on also if its log cannot be had."""
         try:
-            return Scrubber(HELD.tokens).scrub(await self._forge.check_log(check) or "")
+            return Scrubber(CREDENTIALS.tokens).scrub(await self._forge.check_log(check) or "")
         except ForgeUnusable:
             raise
         except ForgeError:

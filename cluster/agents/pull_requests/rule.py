@@ -63,7 +63,9 @@ class DeliveryRule:
         if self._forge is None or self._forge.kind != rule.forge:
             return f"this helper has no token for {rule.forge}; `swoosh up --forge` or `swoosh helper --forge` has one"
         if not self._repository.is_remote:
-            return f"{self._repository.place} shares no branches with the forge; type `git config swoosh.remote origin`"
+            return (
+                f"{self._repository.location} shares no branches with the forge; type `git config swoosh.remote origin`"
+            )
         return self._refusal
 
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merge_queue.batches import Batches
-from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
+from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.merging.log import Snapshot
 from cluster.agents.policy.commits.delivery_trailer import trailer_in
 from cluster.agents.policy.commits.model import Change, Commit, Committer
@@ -41,14 +41,14 @@ class Append:
     """The branch gets one more commit, with the files of ``result``. The task's own commits begin after ``base``."""
 
     base: str
-    result: Merged
+    result: TrialMerge
 
 
 class Copy(NamedTuple):
     """A commit, and its files on the new branch."""
 
     original: str
-    result: Merged
+    result: TrialMerge
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +69,7 @@ class Included(NamedTuple):
 
     work: Delivered
     change: Change
-    result: Merged
+    result: TrialMerge
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,9 +78,9 @@ class Trial:
 
     branch: Branch
     included: Sequence[Included]
-    start: Merged
+    start: TrialMerge
     change: Change
-    result: Merged
+    result: TrialMerge
     update: Keep | Append | Rewrite
 
 
@@ -100,7 +100,7 @@ class PullTrials:
 
     async def _classified(self, snapshot: Snapshot, commit: Commit) -> BranchCommit:
         if (trailer := trailer_in(commit.message)) and len(commit.parents) == 1:
-            fits = trailer.fits(await self._repository.change_id(commit.change))
+            fits = trailer.fits(await self._repository.compute_change_id(commit.change))
             return BranchCommit(
                 commit.id, commit.parents, *((Kind.DELIVERED, trailer.name) if fits else (Kind.PEOPLES,))
             )
@@ -124,14 +124,14 @@ class PullTrials:
         in_submission: set[str] = set()
         if any(each.is_peoples for each in branch.own) and not task.is_delivered:
             ids = {each.id for each in branch.commits}
-            in_submission = ids - await repository.lacking(task.commit, ids)
+            in_submission = ids - await repository.find_missing_from(task.commit, ids)
         plan = delivery.plan(task, branch, dependencies, in_submission, has_request=has_request)
         if isinstance(plan, PeoplesWork):
             return plan
-        start, included = Merged(target.tip, await repository.tree(target.tip)), []
+        start, included = TrialMerge(target.tip, await repository.tree(target.tip)), []
         for work in included_work(dependencies, snapshot.board.tasks):
             change = await delivered_change(repository, work, target.tip)
-            if isinstance(applied := await self._batches.merge(start.commit, change, snapshot), Conflict):
+            if isinstance(applied := await self._batches.merge(start.commit, change, snapshot), MergeConflict):
                 return DependencyConflict(work.task, applied.files)
             included.append(Included(work, change, start := applied))
         if task.is_delivered:
@@ -140,14 +140,14 @@ class PullTrials:
             change = await submitted_change(repository, task.commit, target.tip)
         if change.before is None:
             return Failure(f"the work has no common history with {target.branch}; begin it there")
-        if isinstance(result := await self._batches.merge(start.commit, change, snapshot), Conflict):
+        if isinstance(result := await self._batches.merge(start.commit, change, snapshot), MergeConflict):
             return OwnConflict(change.after, result.files)
         update = await self._without_rewriting(snapshot, target, branch, plan, change, result)
         found = update or await self._rewrite(snapshot, plan, start, result)
         return found if isinstance(found, OwnConflict) else Trial(branch, included, start, change, result, found)
 
     async def _without_rewriting(
-        self, snapshot: Snapshot, target: Target, branch: Branch, plan: Plan, change: Change, result: Merged
+        self, snapshot: Snapshot, target: Target, branch: Branch, plan: Plan, change: Change, result: TrialMerge
     ) -> Keep | Append | None:
         """The branch will do if the forge's merge of it has the checked files."""
         if not branch.tip or not (plan.keep or plan.may_append):
@@ -159,16 +159,18 @@ class PullTrials:
         if plan.keep:
             fits = await self._gives(snapshot, target.tip, head, tree=result.tree)
             return Keep(base, head) if fits and await self._gives(snapshot, target.tip, branch.tip) else None
-        if isinstance(files := await self._batches.merge(base, change, snapshot), Conflict):
+        if isinstance(files := await self._batches.merge(base, change, snapshot), MergeConflict):
             return None
         appended = await self._repository.commit(files.tree, [head], "Trial commit\n")
         fits = await self._gives(snapshot, target.tip, appended, tree=result.tree)
-        return Append(base, Merged(appended, files.tree)) if fits else None
+        return Append(base, TrialMerge(appended, files.tree)) if fits else None
 
-    async def _rewrite(self, snapshot: Snapshot, plan: Plan, start: Merged, result: Merged) -> Rewrite | OwnConflict:
+    async def _rewrite(
+        self, snapshot: Snapshot, plan: Plan, start: TrialMerge, result: TrialMerge
+    ) -> Rewrite | OwnConflict:
         earlier, later, folded, last = list[Copy](), list[Copy](), list[str](), start
         for each in plan.earlier:
-            if isinstance(copied := await self._copy(snapshot, each, last), Conflict):
+            if isinstance(copied := await self._copy(snapshot, each, last), MergeConflict):
                 folded += [each.id] if each.is_peoples else []
             elif copied.tree != last.tree:
                 earlier.append(Copy(each.id, last := copied))
@@ -176,19 +178,19 @@ class PullTrials:
         for each in plan.later:
             if each.kind is Kind.EDITED_MERGE:
                 return OwnConflict(each.id, ())
-            if isinstance(copied := await self._copy(snapshot, each, last), Conflict):
+            if isinstance(copied := await self._copy(snapshot, each, last), MergeConflict):
                 return OwnConflict(each.id, copied.files)
             if copied.tree != last.tree:
                 later.append(Copy(each.id, last := copied))
         return Rewrite(earlier, later, folded, plan.abandons)
 
-    async def _copy(self, snapshot: Snapshot, commit: BranchCommit, onto: Merged) -> Merged | Conflict:
+    async def _copy(self, snapshot: Snapshot, commit: BranchCommit, onto: TrialMerge) -> TrialMerge | MergeConflict:
         return await self._batches.merge(onto.commit, Change(next(iter(commit.parents), None), commit.id), snapshot)
 
     async def _gives(self, snapshot: Snapshot, onto: str, commit: str, *, tree: str | None = None) -> bool:
         """Whether a forge can merge two commits, and gets this ``tree``. It cannot combine entries of changelogs."""
         merged = await self._batches.merge(onto, commit, snapshot)
-        return isinstance(merged, Merged) and not merged.resolved and tree in (None, merged.tree)
+        return isinstance(merged, TrialMerge) and not merged.resolved and tree in (None, merged.tree)
 
 
 async def submitted_change(repository: MergeRepository, commit: str, base_tip: str) -> Change:
@@ -201,11 +203,11 @@ async def submitted_change(repository: MergeRepository, commit: str, base_tip: s
 
 async def delivered_change(repository: MergeRepository, work: Delivered, base_tip: str) -> Change:
     """The change in a task's pull request, without what people have added since."""
-    if not await repository.has(work.head, task_branch(work.task)):
-        raise RepositoryError(f"{repository.place} lacks the commit {work.head} of task {work.task}")
+    if not await repository.fetch_if_missing(work.head, task_branch(work.task)):
+        raise RepositoryError(f"{repository.location} lacks the commit {work.head} of task {work.task}")
     return Change(work.base, work.head) if work.base else await submitted_change(repository, work.head, base_tip)
 
 
 async def _fork(repository: MergeRepository, commit: str, base_tip: str) -> str | None:
     """The newest commit that both contain. None if they have no common history."""
-    return next(iter(await repository.shared_beyond(commit, [base_tip], [])), None)
+    return next(iter(await repository.find_merge_bases_outside(commit, [base_tip], [])), None)

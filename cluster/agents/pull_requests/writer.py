@@ -7,7 +7,7 @@ from typing import NamedTuple
 from cluster.agents.forges.interface import Forge
 from cluster.agents.git.user_commits import SigningFailed
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.merging.interfaces import Merged, MergeRepository
+from cluster.agents.merging.interfaces import MergeRepository, TrialMerge
 from cluster.agents.merging.log import Snapshot
 from cluster.agents.merging.messages import Landing, Messages
 from cluster.agents.policy.commits.change_trailer import ChangeName
@@ -112,38 +112,42 @@ class PullWriter:
             tip = await self._copy(copy, tip, sign=sign)
         return Written(base, head, tip), parent
 
-    async def _deliver(self, name: ChangeName, result: Merged, parent: str, message: str, *, sign: bool) -> str:
-        change_id = await self._repository.change_id(Change(parent, result.commit))
+    async def _deliver(self, name: ChangeName, result: TrialMerge, parent: str, message: str, *, sign: bool) -> str:
+        change_id = await self._repository.compute_change_id(Change(parent, result.commit))
         return await self._commits.write(result.tree, parent, with_trailer(message, name, change_id), sign=sign)
 
     async def _include(self, snapshot: Snapshot, included: Included, parent: str, *, sign: bool) -> str:
         """The commit for a dependency. If its context differs here, its receipt gets that id too."""
         name, repository = included.work.task, self._repository
-        task, (head,) = snapshot.board.tasks[name], await repository.commits([included.work.head])
+        task, (head,) = snapshot.board.tasks[name], await repository.read_commits([included.work.head])
         assert task.pull_request, "it is delivered"
         submission = task.pull_request.commit
         message = head.message if trailer_in(head.message) else messages_with(name, task, head.message, [])[0]
         commit = await self._deliver(ChangeName.of(name, submission), included.result, parent, message, sign=sign)
-        if await repository.change_id(change := Change(parent, commit)) != await repository.change_id(included.change):
+        if await repository.compute_change_id(change := Change(parent, commit)) != await repository.compute_change_id(
+            included.change
+        ):
             await self._commits.extend_receipt(
                 name, submission, change, await self._messages.signer(), self._messages.sign
             )
         return commit
 
     async def _copy(self, copy: Copy, parent: str, *, sign: bool) -> str:
-        (original,) = await self._repository.commits([copy.original])
+        (original,) = await self._repository.read_commits([copy.original])
         return await self._commits.write(copy.result.tree, parent, original.message, sign=sign, author_of=original.id)
 
     async def _message(self, snapshot: Snapshot, target: Target, trial: Trial, evidence: Evidence) -> str:
         """As `swoosh take` chooses it. If the hooks accept none, that of the submission, which has passed them."""
         name, repository = trial.branch.task, self._repository
-        task, (source,) = snapshot.waiting[name], await repository.commits([trial.change.after])
+        task, (source,) = snapshot.waiting[name], await repository.read_commits([trial.change.after])
         if task.is_delivered and trailer_in(source.message):
             return source.message
         recent = await repository.history(target.tip, most=SUBJECTS_READ)
         conventional = are_conventional([each.subject for each in recent if len(each.parents) <= 1])
         messages = messages_with(name, task, source.message, done_by(evidence.receipt), conventional=conventional)
-        return inert(await self._commits.accepted_message(name, target.tip, target.rules, messages) or source.message)
+        return inert(
+            await self._commits.choose_accepted_message(name, target.tip, target.rules, messages) or source.message
+        )
 
     async def _store_receipt(self, trial: Trial, evidence: Evidence, more: list[Change]) -> None:
         """The whole change is what a squash will have."""

@@ -16,7 +16,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from cluster.agents.git.change_id import Fingerprint
+from cluster.agents.git.change_id import ChangeFingerprint
 from cluster.agents.receipts.change_format import StoredReceipt
 from cluster.agents.receipts.changes import Change, ChangeVerifier, Match, Series, Status, with_checks
 from cluster.agents.receipts.format import Commit
@@ -46,7 +46,7 @@ class Comparison(NamedTuple):
     """What git knows of a history beyond its commits. ``merges`` has the result of each repeated merge."""
 
     stored: Sequence[StoredReceipt]
-    fingerprints: Mapping[Series, Fingerprint]
+    fingerprints: Mapping[Series, ChangeFingerprint]
     merges: Mapping[str, Status]
     outside_head: frozenset[str]
 

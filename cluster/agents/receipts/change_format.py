@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from cluster.agents.git.change_id import Fingerprint
+from cluster.agents.git.change_id import ChangeFingerprint
 from cluster.agents.policy.commits.change_trailer import ChangeName
 from cluster.agents.receipts.format import Commit, Identity, are_consistent, parse_receipt
 from swoosh import statements
@@ -41,7 +41,7 @@ class ChangeReceipt(msgspec.Struct, frozen=True, array_like=True, forbid_unknown
     parents: tuple[str, ...]
     message: bytes
     identities: tuple[Identity, ...]
-    changes: tuple[Fingerprint, ...]
+    changes: tuple[ChangeFingerprint, ...]
     check: PassedCheck | None
 
     @property
@@ -70,7 +70,7 @@ _body_decoder = msgspec.msgpack.Decoder(ChangeReceipt)
 
 def signed_receipt(
     merge: Commit,
-    changes: list[Fingerprint],
+    changes: list[ChangeFingerprint],
     signer: tuple[Identity, ...],
     sign: Sign,
     check: PassedCheck | None = None,

@@ -13,8 +13,8 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from cluster.agents.git.change_id import NO_CHANGE, Fingerprint
-from cluster.agents.git.command import AGENTS_AT
+from cluster.agents.git.change_id import EMPTY_CHANGE_ID, ChangeFingerprint
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
 from cluster.agents.policy.commits.change_trailer import CHANGE_TRAILER, ChangeName, changes_named
 from cluster.agents.policy.commits.delivery_trailer import trailer_in
 from cluster.agents.receipts.change_format import PassedCheck, StoredReceipt
@@ -78,14 +78,14 @@ def series_ending_at(commit: Commit, commits: Mapping[str, Commit]) -> Iterator[
 
 
 def _is_agents(commit: Commit) -> bool:
-    return commit.author_email.endswith(AGENTS_AT) and not commit.has_receipt
+    return commit.author_email.endswith(AGENT_EMAIL_SUFFIX) and not commit.has_receipt
 
 
 class ChangeVerifier:
     """Looks up the receipts for commits. ``fingerprints`` may lack a series whose paths no receipt has."""
 
     def __init__(
-        self, stored: Iterable[StoredReceipt], fingerprints: Mapping[Series, Fingerprint], trust: Trust
+        self, stored: Iterable[StoredReceipt], fingerprints: Mapping[Series, ChangeFingerprint], trust: Trust
     ) -> None:
         self._fingerprints, self._trust = fingerprints, trust
         self._by_id = defaultdict[str, list[StoredReceipt]](list)
@@ -94,7 +94,7 @@ class ChangeVerifier:
         for each in stored:
             self._by_name[each.name].append(each)
             self._names[receipt_line(each.content.message)] = each.name
-            for change_id in {change.id for change in each.content.changes} - {NO_CHANGE}:
+            for change_id in {change.id for change in each.content.changes} - {EMPTY_CHANGE_ID}:
                 self._by_id[change_id].append(each)
 
     def is_copy(self, commit: Commit) -> bool:
@@ -132,7 +132,7 @@ class ChangeVerifier:
             return good[0]._replace(checks=[check for each in good for check in each.checks])
         return matches[0] if matches else None
 
-    def _read(self, stored: StoredReceipt, series: Series, own: Fingerprint) -> Match | None:
+    def _read(self, stored: StoredReceipt, series: Series, own: ChangeFingerprint) -> Match | None:
         """None if the receipt, or the merge in it, is not as it was signed."""
         content, commit = stored.content, series[-1]
         merge, of_merge = verify(content.merge, self._trust)

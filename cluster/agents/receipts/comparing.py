@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.change_id import Fingerprint, Pair, fingerprints, path_hashes
+from cluster.agents.git.change_id import ChangeFingerprint, CommitPair, compute_fingerprints, compute_path_hashes
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.receipts.audit import Comparison, History, outside_submissions
 from cluster.agents.receipts.change_format import StoredReceipt
@@ -53,14 +53,18 @@ async def compare(folder: Path, history: History, *, all_merges: bool) -> Compar
 
 async def _fingerprints(
     git: Git, commits: dict[str, Commit], stored: Sequence[StoredReceipt]
-) -> dict[Series, Fingerprint]:
-    def pairs(some: Sequence[Series]) -> list[Pair]:
+) -> dict[Series, ChangeFingerprint]:
+    def pairs(some: Sequence[Series]) -> list[CommitPair]:
         return [(commits[each[0]].parents[0], each[-1]) for each in some]
 
     known = {change.paths for each in stored for change in each.content.changes}
     series = [each for commit in commits.values() for each in series_ending_at(commit, commits)]
-    likely = [each for each, paths in zip(series, await path_hashes(git, pairs(series)), strict=True) if paths in known]
-    return dict(zip(likely, await fingerprints(git, pairs(likely)), strict=True))
+    likely = [
+        each
+        for each, paths in zip(series, await compute_path_hashes(git, pairs(series)), strict=True)
+        if paths in known
+    ]
+    return dict(zip(likely, await compute_fingerprints(git, pairs(likely)), strict=True))
 
 
 async def _repeat_merges(source: Git, merges: Sequence[Commit]) -> dict[str, Status]:
@@ -80,12 +84,12 @@ async def _repeat_merges(source: Git, merges: Sequence[Commit]) -> dict[str, Sta
 async def _repeat(git: Git, merge: Commit, options: Sequence[str]) -> Status:
     async def is_same(attributes: bytes) -> bool:
         (git.folder / "info" / "attributes").write_bytes(attributes)
-        return await git.answer("merge-tree", "--write-tree", *options, *merge.parents) == (True, merge.tree)
+        return await git.run_test("merge-tree", "--write-tree", *options, *merge.parents) == (True, merge.tree)
 
     try:
         if await is_same(b""):
             return Status.CLEAN_MERGE
         file = await git.resolve(f"{merge.parents[0]}:.gitattributes")  # it may name git's own driver `union`
-        return Status.CLEAN_MERGE if file and await is_same(*await git.blobs([file])) else Status.CHANGED_MERGE
+        return Status.CLEAN_MERGE if file and await is_same(*await git.read_blobs([file])) else Status.CHANGED_MERGE
     except GitError:  # git is older than 2.38, there are more than two parents, or objects are missing
         return Status.MERGE_NOT_COMPARED

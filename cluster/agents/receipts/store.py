@@ -11,9 +11,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.change_id import fingerprints
-from cluster.agents.git.command import AGENTS_AT, MERGER, Git, GitError, signing_as
-from cluster.agents.git.remote import Update
+from cluster.agents.git.change_id import compute_fingerprints
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, Git, GitError, author_variables
+from cluster.agents.git.remote import RefUpdate
 from cluster.agents.receipts.change_format import Sign, StoredReceipt, parse_stored, signed_receipt
 from cluster.agents.receipts.format import parse_receipt
 from cluster.agents.receipts.history import read_commits
@@ -30,12 +30,12 @@ class ReceiptStore:
 
     def __init__(self, repository: Path) -> None:
         self._repository = repository
-        self._git: Git = Branches(repository).git.having(**signing_as(MERGER))
+        self._git: Git = Branches(repository).git.with_variables(**author_variables(MERGER_NAME))
 
     async def read(self) -> list[StoredReceipt]:
         """All receipts. A file that cannot be read is left out, so its change counts as not verified."""
         tip, found = await self._git.resolve(RECEIPTS_REF), []
-        for data in await self._git.blobs(await self._files(tip)) if tip else ():
+        for data in await self._git.read_blobs(await self._files(tip)) if tip else ():
             with suppress(Malformed):
                 found.append(parse_stored(data))
         return found
@@ -46,9 +46,8 @@ class ReceiptStore:
         for tries_left in reversed(range(_TRIES)):
             tip = await self._git.resolve(RECEIPTS_REF)
             parents = (f"from {tip}\n" if tip else "") + (f"merge {merged}\n" if merged else "")
-            head = (
-                f"commit {RECEIPTS_REF}\ncommitter {MERGER} <{MERGER}{AGENTS_AT}> now\ndata <<END\nAdd receipts\nEND\n"
-            )
+            committer = f"{MERGER_NAME} <{MERGER_NAME}{AGENT_EMAIL_SUFFIX}>"
+            head = f"commit {RECEIPTS_REF}\ncommitter {committer} now\ndata <<END\nAdd receipts\nEND\n"
             try:  # git refuses to move the ref if another process has added to it meanwhile
                 await self._git("fast-import", "--quiet", "--date-format=now", send=head + parents + files)
             except GitError:
@@ -64,8 +63,8 @@ class ReceiptStore:
         branches, pairs = Branches(self._repository), []
         for merge in merges:
             onto, work = merge.parents
-            pairs += [(onto, merge.id), (await branches.fork(onto, work), work)]
-        found = await fingerprints(self._git, pairs)
+            pairs += [(onto, merge.id), (await branches.merge_base(onto, work), work)]
+        found = await compute_fingerprints(self._git, pairs)
         receipts = [
             signed_receipt(merge, changes, parse_receipt(merge).receipt.identities, sign)
             for merge, *changes in zip(merges, found[::2], found[1::2], strict=True)
@@ -89,7 +88,7 @@ class ReceiptStore:
         if own_files <= their_files:
             await self._git("update-ref", RECEIPTS_REF, theirs, ours or "")
         else:
-            await self.add(await self._git.blobs(their_files - own_files), theirs)
+            await self.add(await self._git.read_blobs(their_files - own_files), theirs)
 
     async def push(self, remote: str) -> None:
         """Add the receipts here to those of a remote. If it has others, they are fetched first."""
@@ -99,7 +98,7 @@ class ReceiptStore:
             if not (tip := await self._git.resolve(RECEIPTS_REF)):
                 return
             try:
-                await shared.push([Update(RECEIPTS_REF, tip)])
+                await shared.push([RefUpdate(RECEIPTS_REF, tip)])
             except GitError:
                 await self.fetch(remote)
                 if not tries_left or await self._git.resolve(RECEIPTS_REF) == tip:
@@ -108,7 +107,7 @@ class ReceiptStore:
                 return
 
     async def _files(self, commit: str | None) -> set[str]:
-        listed = await self._git.entries("ls-tree", "-r", "-z", "--long", commit) if commit else []
+        listed = await self._git.read_entries("ls-tree", "-r", "-z", "--long", commit) if commit else []
         rows = (each.partition("\t")[0].split() for each in listed)
         return {blob for _, _, blob, size in rows if size.isdigit() and int(size) <= _FILE_BYTES_MAX}
 

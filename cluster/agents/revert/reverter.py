@@ -13,9 +13,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.agents.git.command import git, signing_as
-from cluster.agents.interfaces import Identity, Refusal
-from cluster.agents.merging.interfaces import Conflict, MergeRepository
+from cluster.agents.git.command import author_variables, git
+from cluster.agents.interfaces import AgentIdentity, GateRefusal
+from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.policy.commits.model import Commit
 from cluster.agents.policy.merging.target import TARGET, began_on, position_of, start_branches
@@ -116,8 +116,8 @@ class Reverter:
             if commit is None:
                 return await self._not_needed(name, own, earlier)
             saved = await self._submissions.adopt(commit, rules)
-            submission = await self._submissions.gate(Identity(author, author), own, saved, title, rules)
-            if isinstance(submission, Refusal):
+            submission = await self._submissions.gate(AgentIdentity(author, author), own, saved, title, rules)
+            if isinstance(submission, GateRefusal):
                 raise _NotClean(f"the submission gate refuses the revert: {' '.join(submission.reasons)}")
         except _NotClean as why:
             await self._take(steps)
@@ -169,9 +169,13 @@ class Reverter:
         """The target's newest commit, which must have the task's merge or the user's copy of its work."""
         repository, branch = self._repository, [*start_branches(rules), rules.target][0]
         tip = (await repository.tips(branch)).get(branch)
-        if not tip or not await repository.has(task.merged) or not await repository.contains(tip, position_of(task)):
+        if (
+            not tip
+            or not await repository.fetch_if_missing(task.merged)
+            or not await repository.contains(tip, position_of(task))
+        ):
             raise ValueError(
-                f"{branch} in {repository.place} lacks {task.merged[:SHORT]}, the merge of {name}. Run this in the "
+                f"{branch} in {repository.location} lacks {task.merged[:SHORT]}, the merge of {name}. Run this in the "
                 "project's repository, when `swoosh queue` shows that the target is up to date"
             )
         return tip
@@ -181,11 +185,13 @@ class Reverter:
         repository = self._repository
         if shares_its_merge(task):
             work = delivered_work(name, task)
-            return _Changes(work.base, work.head) if work.base and await repository.has(work.head) else None
+            return (
+                _Changes(work.base, work.head) if work.base and await repository.fetch_if_missing(work.head) else None
+            )
         (merge,) = await repository.history(task.merged, most=1)
         if not merge.parents:
             return None
-        is_here = await repository.has(task.commit)
+        is_here = await repository.fetch_if_missing(task.commit)
         if is_here and await repository.contains(task.merged, task.commit):
             if len(merge.parents) > 1 and not await repository.contains(merge.parents[0], task.commit):
                 return _Changes(merge.parents[0], merge.id)
@@ -206,7 +212,7 @@ class Reverter:
 
     async def _own_commits(self, name: str, task: BoardTask) -> _Changes | None:
         """The commits of the submission: those since its attempt began, or else those that name the task."""
-        if (base := began_on(task)) and await self._repository.has(base):
+        if (base := began_on(task)) and await self._repository.fetch_if_missing(base):
             return _Changes(await git(self._workspaces.home.git_folder, "merge-base", base, task.commit), task.commit)
         for commit in reversed(await self._repository.history(task.commit, most=_COMMITS_MAX)):
             if f"Task: {name}" not in commit.message.splitlines() or len(commit.parents) > 1:
@@ -221,12 +227,12 @@ class Reverter:
         """
         async with TrialMerges(self._workspaces) as merges:
             undone = await merges.apply(tip, changes.after, changes.before, rules, runs_tools=True)
-        if isinstance(undone, Conflict):
+        if isinstance(undone, MergeConflict):
             raise _NotClean(f"later work has changed the same lines in {named_files(undone.files)}")
         if undone.tree == await self._repository.tree(tip):
             return None
         words = ("commit-tree", undone.tree, "-p", tip)
-        return await git(self._workspaces.home.git_folder, *words, send=message, **signing_as(author))
+        return await git(self._workspaces.home.git_folder, *words, send=message, **author_variables(author))
 
 
 def _check_merged(name: str, board: Seen) -> None:

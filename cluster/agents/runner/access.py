@@ -7,42 +7,42 @@ from pathlib import Path
 
 from cluster.agents.adapters.base import Access
 from cluster.agents.git.command import Git
-from cluster.agents.interfaces import Job, Shell, Workspace
+from cluster.agents.interfaces import AgentJob, ShellAccess, Workspace
 from cluster.agents.policy.attempts.permissions import LOCAL_GIT
 from cluster.agents.policy.ecosystems.files import ordinary_commands
 from cluster.agents.policy.text import listed
 from swoosh.state import AttemptRole
 
 
-def offered_shell(check: str, *, is_untrusted: bool, allows_commands: bool) -> Shell:
+def offered_shell(check: str, *, is_untrusted: bool, allows_commands: bool) -> ShellAccess:
     """What SWOOSH permits. The agent's own defaults, and the flags that its user has added, may differ."""
     if is_untrusted:
-        return Shell.CHECK if check else Shell.NONE
-    return Shell.ANY if allows_commands else Shell.TOOLS
+        return ShellAccess.CHECK if check else ShellAccess.NONE
+    return ShellAccess.ANY if allows_commands else ShellAccess.TOOLS
 
 
-async def access_for(shell: Shell, checkout: Path | None, workspace: Workspace) -> Access:
+async def access_for(shell: ShellAccess, checkout: Path | None, workspace: Workspace) -> Access:
     """The project's tools are told from the files of the user's ``checkout``, so that no submission can add any."""
     tools: tuple[str, ...] = ()
-    if shell is Shell.TOOLS:
+    if shell is ShellAccess.TOOLS:
         tools = (*ordinary_commands(await _tracked(Git(checkout)) if checkout else []), *LOCAL_GIT)
     return Access(shell, workspace.folder, checkout, tools, tuple(workspace.caches), workspace.offline_variables)
 
 
 async def _tracked(git: Git) -> list[str]:
     """A bare repository has no index, and perhaps no commit."""
-    if (paths := await git.entries("ls-files", "-z")) or not await git.resolve("HEAD"):
+    if (paths := await git.read_entries("ls-files", "-z")) or not await git.resolve("HEAD"):
         return paths
-    return await git.entries("ls-tree", "-r", "-z", "--name-only", "HEAD")
+    return await git.read_entries("ls-tree", "-r", "-z", "--name-only", "HEAD")
 
 
-def notes(job: Job, shell: Shell, tools: Sequence[str], replaced_settings: Sequence[str]) -> Iterator[str]:
+def notes(job: AgentJob, shell: ShellAccess, tools: Sequence[str], replaced_settings: Sequence[str]) -> Iterator[str]:
     """The paragraphs for the prompt of an agent that can run ``shell``."""
     if job.plan_file and (workers := _what_runs(shell, tools)):
         yield f"Plan no task that needs more than its agent can do. The agents that do the tasks {workers}"
-    elif shell is Shell.TOOLS:
+    elif shell is ShellAccess.TOOLS:
         yield f"You {_what_runs(shell, tools)}"
-    if replaced_settings and shell is not Shell.UNKNOWN and not job.plan_file:
+    if replaced_settings and shell is not ShellAccess.UNKNOWN and not job.plan_file:
         advice = (
             "If your task is to change one, begin with what `git show HEAD:FILE` prints. Otherwise leave them alone."
             if job.role is AttemptRole.WORK
@@ -52,20 +52,20 @@ def notes(job: Job, shell: Shell, tools: Sequence[str], replaced_settings: Seque
         yield f"These settings are here as the user has them, which is no part of the work: {files}. {advice}"
 
 
-def _what_runs(shell: Shell, tools: Sequence[str]) -> str | None:
+def _what_runs(shell: ShellAccess, tools: Sequence[str]) -> str | None:
     match shell:
-        case Shell.ANY:
+        case ShellAccess.ANY:
             return "may run any program."
-        case Shell.TOOLS:
+        case ShellAccess.TOOLS:
             return (
                 "may run the project's check, and commands that begin as follows, with no variable set before them. "
                 f"Others are refused, unless the user's settings allow them.\n{_grouped(tools)}"
             )
-        case Shell.CHECK:
+        case ShellAccess.CHECK:
             return "may edit files and run the project's check, but no other program."
-        case Shell.NONE:
+        case ShellAccess.NONE:
             return "may edit files, but run no program."
-        case Shell.UNKNOWN:
+        case ShellAccess.UNKNOWN:
             return None
 
 

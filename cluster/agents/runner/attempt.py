@@ -23,18 +23,18 @@ from functools import partial, reduce
 from cluster.agents.evidence.examiner import Examiner, Failed, Work
 from cluster.agents.evidence.policy import conclusions
 from cluster.agents.evidence.policy.diff import Diff
-from cluster.agents.git.remote import ContentRefused, NotPushed, Withheld
+from cluster.agents.git.remote import ContentRefused, NotPushed, PushWithheld
 from cluster.agents.interfaces import (
-    DependenciesUnfit,
+    AgentIdentity,
     Execution,
     ForgeHistory,
-    Identity,
-    Refusal,
+    GateRefusal,
     Repository,
-    Saved,
+    SavedWork,
     SetupFailed,
     SetupInterrupted,
     Submission,
+    UnusableDependencies,
     Workspace,
 )
 from cluster.agents.policy.attempts import outcomes, supervision
@@ -55,7 +55,7 @@ from cluster.agents.policy.text import SHORT, head, listed, one_line
 from cluster.agents.runner.connection import Connection
 from cluster.agents.runner.requests import Requests
 from cluster.agents.runner.supervisor import LOOK_SECONDS
-from cluster.agents.steps import FORBIDDEN, refused_by
+from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER, is_refused_by
 from swoosh import budgets, limits
 from swoosh.client import Accepted, Outcome, Refused, Unknown
 from swoosh.client.tasks import Ending, Report, Seen
@@ -102,7 +102,7 @@ class MessageUnread(NotAccepted):
 class Published:
     """Saved work, and the branch that has it; None if there was nothing new, or if it was ``not_pushed``."""
 
-    saved: Saved
+    saved: SavedWork
     branch: str | None
     not_pushed: NotPushed | None = None
 
@@ -113,7 +113,9 @@ class Attempt:
     Steps raise ``ClaimLost`` or ``NotAccepted``, and calls to the repository ``RepositoryError``.
     """
 
-    def __init__(self, agent: Identity, connection: Connection, repository: Repository, name: str, board: Seen) -> None:
+    def __init__(
+        self, agent: AgentIdentity, connection: Connection, repository: Repository, name: str, board: Seen
+    ) -> None:
         self._agent, self._connection, self._repository = agent, connection, repository
         self.name, self.board = name, board
         self.number, self.merges = self.task.claims, scheduler.merges(board)
@@ -125,7 +127,7 @@ class Attempt:
         self.messages = 0
         """The number of the last message that the agent has had."""
         self._reported_usage, self._reported_messages = Usage(), 0
-        self._saved: Saved | None = None
+        self._saved: SavedWork | None = None
         self._published: Published | None = None
         self.wrote = True
         """Whether the attempt may have changed something. Only a save can show that it has not."""
@@ -138,7 +140,7 @@ class Attempt:
         self._wrote_earlier = False
 
     @classmethod
-    async def claim(cls, agent: Identity, connection: Connection, repository: Repository, name: str) -> Attempt:
+    async def claim(cls, agent: AgentIdentity, connection: Connection, repository: Repository, name: str) -> Attempt:
         """Claim a task."""
         return cls(agent, connection, repository, name, await _claim(agent, connection, name))
 
@@ -171,7 +173,7 @@ class Attempt:
         self.summary = self.summary or (self.workspace.resumed and self.task.earlier_summary) or ""
         return self.workspace
 
-    async def reopen(self, saved: Saved) -> Workspace:
+    async def reopen(self, saved: SavedWork) -> Workspace:
         """Move saved work to a new workspace on the newest commit of the target. Its conflicts are marked there."""
         await self.publish(saved)
         self.earlier_bases.append(saved.base)
@@ -199,10 +201,10 @@ class Attempt:
         tasks = self._connection.latest.board.tasks
         dependencies = unmerged_dependencies(self.name, tasks)
         if missing := [each.task for each in dependencies if each.commit is None]:
-            raise DependenciesUnfit(f"it builds on {listed(missing, TASKS_NAMED)}, which is in no open pull request")
+            raise UnusableDependencies(f"it builds on {listed(missing, TASKS_NAMED)}, which is in no open pull request")
         return included_work(dependencies, tasks)
 
-    def blocked_by(self, error: DependenciesUnfit) -> Ending:
+    def blocked_by(self, error: UnusableDependencies) -> Ending:
         """The end of an attempt that cannot begin. No agent has run, and none does before the next merge."""
         return Ending(AttemptOutcome.BLOCKED, head(str(error)), until_merges=self.merges + 1)
 
@@ -244,7 +246,7 @@ class Attempt:
 
     # --- the work -----------------------------------------------------------------------------------------------------
 
-    async def save(self) -> Saved | None:
+    async def save(self) -> SavedWork | None:
         """Put all that is in the workspace on refs of the user's repository. None if there is no workspace."""
         if self.workspace is not None:
             self._saved, self.wrote = None, True
@@ -252,7 +254,7 @@ class Attempt:
             self.wrote = self._wrote_earlier or self._saved.changed or bool(self._saved.strays)
         return self._saved
 
-    async def with_dependencies(self, saved: Saved) -> Saved | Refusal:
+    async def with_dependencies(self, saved: SavedWork) -> SavedWork | GateRefusal:
         """The finished work with lock files that fit its manifests. The workspace gets the packages too."""
         if self.workspace is None or saved.problems:
             return saved
@@ -261,10 +263,10 @@ class Attempt:
         except SetupInterrupted:
             raise
         except SetupFailed as error:
-            return Refusal((str(error),))
+            return GateRefusal((str(error),))
         return (await self.save() or saved) if is_updated else saved
 
-    async def inspect(self, saved: Saved, title: str) -> Submission | Refusal:
+    async def inspect(self, saved: SavedWork, title: str) -> Submission | GateRefusal:
         """Take saved work through the submission gate."""
         resumed = self.workspace.resumed if self.workspace else None
         is_rejected = any(each.verdict == REJECT for each in self.task.verdicts.values())
@@ -272,20 +274,20 @@ class Attempt:
         record = self.task.pull_request
         delivered = record.pushed if record and record.commit == self.task.commit else None
         if is_rejected and unchanged in (self.task.commit, delivered):
-            return Refusal(("nothing was changed since it was rejected",))
+            return GateRefusal(("nothing was changed since it was rejected",))
         pushed = resumed.pushed if resumed else None
         body = commit_body(self.task.text, "" if self.summary == title else self.summary)
         return await self._connection.call(
             lambda: self._repository.gate(self._agent, self.name, saved, title, self.board.rules, pushed, body)
         )
 
-    def work(self, saved: Saved, submission: Submission) -> Work:
+    def work(self, saved: SavedWork, submission: Submission) -> Work:
         """What is to be tested, by the newest rules and acceptance command."""
         board = self._connection.latest.board
         diff, acceptance = Diff(submission.files, board.rules), board.tasks[self.name].acceptance or None
         return Work(submission.base or saved.base, submission.commit or saved.base, diff, board.rules, acceptance)
 
-    async def test(self, examiner: Examiner, saved: Saved, submission: Submission) -> Submission | Failed:
+    async def test(self, examiner: Examiner, saved: SavedWork, submission: Submission) -> Submission | Failed:
         """The submission with its evidence, unless it fails the check or its acceptance command."""
         work = self.work(saved, submission)
         results = await examiner.examine(work)
@@ -295,7 +297,7 @@ class Attempt:
         evidence = conclusions.conclude(self._connection.latest.board.tasks[self.name], work.diff, results, own)
         return replace(submission, holds=notes((*evidence.holds, *submission.holds)), evidence=evidence)
 
-    def explained(self, reason: str, saved: Saved, submission: Submission | None = None) -> str:
+    def explained(self, reason: str, saved: SavedWork, submission: Submission | None = None) -> str:
         """The reason for a failure, and what may have caused it: ignored sources and denied commands."""
         ignored = self._ignored_sources(saved, self.work(saved, submission).diff.paths) if submission else saved.ignored
         found = conclusions.of_attempt("", self.denied, ignored)
@@ -304,7 +306,7 @@ class Attempt:
             lines.append(f"For the user: {how_to_allow(is_untrusted(self.task, self.board.tasks))}")
         return "\n".join(lines)[: limits.TEXT_CHARS_MAX]
 
-    def _ignored_sources(self, saved: Saved, changed: Sequence[str]) -> list[str]:
+    def _ignored_sources(self, saved: SavedWork, changed: Sequence[str]) -> list[str]:
         """The source files that this attempt or an earlier one has written, and that git has kept out of the work."""
         resumed = self.workspace.resumed if self.workspace else None
         earlier = ignored_earlier(self.task, resumed.ignored) if resumed else []
@@ -314,13 +316,13 @@ class Attempt:
         """Count a try, and keep the claim. False if it was the last one, or the statechart is too old for that."""
         send_back = partial(self._connection.board.send_back, self.name)
         outcome = await self._connection.step_with_text(lambda text, key: send_back(text, idem_key=key), reason)
-        if refused_by(outcome, "task_held") or not (
-            is_chart_too_old(outcome) or refused_by(outcome, "another_try_left")
+        if is_refused_by(outcome, "task_held") or not (
+            is_chart_too_old(outcome) or is_refused_by(outcome, "another_try_left")
         ):
             check_accepted(outcome)
         return isinstance(outcome, Accepted)
 
-    async def publish(self, saved: Saved, submission: Submission | None = None) -> str | None:
+    async def publish(self, saved: SavedWork, submission: Submission | None = None) -> str | None:
         """Put saved work on the task's branch, and return the branch.
 
         Raises:
@@ -332,13 +334,13 @@ class Attempt:
             self.workspace.note_submission(saved, submission.commit)
         return branch
 
-    async def publish_aside(self, saved: Saved) -> str | None:
+    async def publish_aside(self, saved: SavedWork) -> str | None:
         """Put saved work on a branch of its own, since somebody else may have the task. Returns the branch."""
         if self._published is not None and self._published.saved == saved:
             return self._published.branch
         return await self._publish(saved, None, owner=False)
 
-    async def _publish(self, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
+    async def _publish(self, saved: SavedWork, submission: Submission | None, *, owner: bool) -> str | None:
         latest = self._connection.latest.board.tasks.get(self.name, self.task)  # its request may have been found since
         rework, protected = delivered_commit(latest) is not None, self._connection.latest.board.rules.protected or ()
         publish = partial(self._repository.publish, owner=owner, rework=rework, protected=protected)
@@ -365,8 +367,8 @@ class Attempt:
         error = self._published.not_pushed if self._published and work.commit else None
         if error is None:
             return work, None
-        cause = PushCause.WITHHELD if isinstance(error, Withheld) else PushCause.REFUSED
-        holds = notes((*work.holds, *error.findings)) if isinstance(error, Withheld) else work.holds
+        cause = PushCause.WITHHELD if isinstance(error, PushWithheld) else PushCause.REFUSED
+        holds = notes((*work.holds, *error.findings)) if isinstance(error, PushWithheld) else work.holds
         reason = head(error.reason, limits.TEXT_CHARS_MAX)
         return replace(work, holds=holds), Unpushed(self._repository.machine, cause.value, reason)
 
@@ -396,14 +398,18 @@ class Attempt:
         in_full = partial(done, note=note, holds=work.holds, remarks=work.remarks, findings=found, unpushed=unpushed)
         outcome = await step(lambda key: in_full(idem_key=key))
         if isinstance(outcome, Refused) and outcome.findings:  # any of the texts may be forbidden; a hold must stay
-            holds, kinds = [FORBIDDEN] * bool(work.holds), [Finding(each.kind) for each in found]
-            done = partial(done, unpushed=unpushed and Unpushed(unpushed.machine, unpushed.cause, FORBIDDEN))
-            outcome = await step(lambda key: done(note=FORBIDDEN, holds=holds, findings=kinds, idem_key=key))
+            holds, kinds = [FORBIDDEN_TEXT_PLACEHOLDER] * bool(work.holds), [Finding(each.kind) for each in found]
+            done = partial(
+                done, unpushed=unpushed and Unpushed(unpushed.machine, unpushed.cause, FORBIDDEN_TEXT_PLACEHOLDER)
+            )
+            outcome = await step(
+                lambda key: done(note=FORBIDDEN_TEXT_PLACEHOLDER, holds=holds, findings=kinds, idem_key=key)
+            )
         if isinstance(outcome, Refused) and outcome.code == Code.INPUTS_INVALID and work.holds:
             reason = f"{work.holds[0]}; it cannot be held for a person's approval: {why_not(outcome)}"
             await self.end(outcomes.failure(reason))
             raise NotAccepted(Refused(outcome.code, (reason,)))
-        if isinstance(outcome, Refused) and refused_by(outcome, "messages_read"):
+        if isinstance(outcome, Refused) and is_refused_by(outcome, "messages_read"):
             raise MessageUnread(outcome)
         check_accepted(outcome)
 
@@ -449,7 +455,13 @@ def report_of(executions: Sequence[Execution], report: Report) -> Report:
 
 
 async def record(
-    connection: Connection, agent: Identity, task: str, role: AttemptRole, began_ms: int, ending: Ending, report: Report
+    connection: Connection,
+    agent: AgentIdentity,
+    task: str,
+    role: AttemptRole,
+    began_ms: int,
+    ending: Ending,
+    report: Report,
 ) -> None:
     """Record an attempt that does not move its task. A refusal is ignored: nothing depends on the record."""
     report = report._replace(kind=agent.kind)
@@ -462,7 +474,7 @@ async def record(
     )  # fmt: skip
 
 
-async def _claim(agent: Identity, connection: Connection, name: str) -> Seen:
+async def _claim(agent: AgentIdentity, connection: Connection, name: str) -> Seen:
     """Claim a task, and return the board as it is afterwards."""
     claim, lease = connection.board.claim, connection.lease
     outcome = await connection.step(lambda key: claim(name, agent=agent.public_name, seconds=lease, idem_key=key))
@@ -476,4 +488,4 @@ async def _claim(agent: Identity, connection: Connection, name: str) -> Seen:
 def check_accepted(outcome: Outcome) -> None:
     """Raise ``ClaimLost`` or ``NotAccepted`` unless the board has taken a step."""
     if not isinstance(outcome, Accepted):
-        raise (ClaimLost if refused_by(outcome, *_CLAIM_GUARDS) else NotAccepted)(outcome)
+        raise (ClaimLost if is_refused_by(outcome, *_CLAIM_GUARDS) else NotAccepted)(outcome)

@@ -6,8 +6,8 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from cluster.agents.compatibility.board import CompatibleBoard
-from cluster.agents.interfaces import RemoteAway
-from cluster.agents.steps import with_text
+from cluster.agents.interfaces import RemoteUnavailable
+from cluster.agents.steps import propose_with_text
 from cluster.runtime.backoff import Backoff
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, Client, Outcome, Refused, Rejected, Unavailable, Unknown
@@ -95,7 +95,7 @@ class Connection:
 
     async def step_with_text(self, take: Callable[[str, str | None], Awaitable[Outcome]], text: str) -> Outcome:
         """As ``step``, for one that puts text from an agent on the board. ``take`` gets the text and the key."""
-        return await with_text(lambda allowed: self.step(lambda key: take(allowed, key)), text)
+        return await propose_with_text(lambda allowed: self.step(lambda key: take(allowed, key)), text)
 
     async def call(self, call: Callable[[], Awaitable[T]]) -> T:
         """The answer of the cluster or the remote.
@@ -116,7 +116,7 @@ class Connection:
                 why = f"the cluster: {answer.reason if isinstance(answer, Unknown) else answer}"
             except Unavailable as error:
                 why = f"the cluster: {error}"
-            except RemoteAway as error:
+            except RemoteUnavailable as error:
                 why = f"the remote: {error}"
             self._waiting(f"waits for {why}")
             await self.clock.sleep(pauses.failed())

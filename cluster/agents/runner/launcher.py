@@ -15,7 +15,7 @@ from cluster.agents.adapters.conversation import Context, Conversation, introduc
 from cluster.agents.adapters.denials import Denials
 from cluster.agents.adapters.events import Answered, Asked, Event, Note, PersonMessage, Prompt
 from cluster.agents.adapters.structured import EventReader, added, write_anew
-from cluster.agents.interfaces import Command, Job, Shell, Workspace
+from cluster.agents.interfaces import AgentJob, PreparedCommand, ShellAccess, Workspace
 from cluster.agents.policy.runs import Run, Stop
 from cluster.agents.policy.text import clean, one_line, short_line
 from cluster.agents.runner.access import access_for, notes, offered_shell
@@ -63,11 +63,11 @@ class ProcessLauncher:
         """What its agents are called, such as ``claude``."""
         return self.adapter.name
 
-    def shell(self, check: str, *, is_untrusted: bool) -> Shell:
+    def shell(self, check: str, *, is_untrusted: bool) -> ShellAccess:
         """Which programs the agent can run for a task."""
         return self.adapter.shell(offered_shell(check, is_untrusted=is_untrusted, allows_commands=self.allows_commands))
 
-    def prepare(self, job: Job, workspace: Workspace) -> ProcessExecution:
+    def prepare(self, job: AgentJob, workspace: Workspace) -> ProcessExecution:
         """A run that has not started yet."""
         return ProcessExecution(self, job, workspace)
 
@@ -79,7 +79,7 @@ class ProcessExecution:
     has accepted. All of that shares one time limit.
     """
 
-    def __init__(self, launcher: ProcessLauncher, job: Job, workspace: Workspace) -> None:
+    def __init__(self, launcher: ProcessLauncher, job: AgentJob, workspace: Workspace) -> None:
         self._launcher, self._job, self._workspace = launcher, job, workspace
         self.transcript = files.path_of(launcher.logs, job.log_name)
         self._scrubber = scrubber_for(launcher.logs)
@@ -187,7 +187,7 @@ class ProcessExecution:
         launcher, job, workspace = self._launcher, self._job, self._workspace
         reader, file = adapter.reader(), workspace.scratch / "task.md"
         self._used, self._reader, self._requests_before = self.usage, reader, self._last_number
-        output = process.Output(self.transcript, self._read, append=append)
+        output = process.OutputFile(self.transcript, self._read, append=append)
         argument = _fitting(prompt, file)
         self._denials.append(Denials())
         offered = offered_shell(job.check, is_untrusted=job.is_untrusted, allows_commands=launcher.allows_commands)
@@ -202,14 +202,14 @@ class ProcessExecution:
         try:
             async with talking(reader, context) as pipes:
                 with _undoing(workspace.folder, invocation.insertions):
-                    ended = await process.run(
+                    ended = await process.run_command(
                         command,
                         output=output,
                         seconds=launcher.seconds - self._seconds,
                         clock=launcher.clock,
                         stdin=pipes or (file if invocation.reads_stdin else None),
                         silence=launcher.silence,
-                        held=() if job.agent.lock is None else (job.agent.lock,),
+                        pass_fds=() if job.agent.lock is None else (job.agent.lock,),
                         is_hopeless=lambda: reader.is_hopeless(self._now_ms()),
                         is_waiting=self._look_for_request,
                     )
@@ -224,7 +224,7 @@ class ProcessExecution:
             return Run(replace(ended, seconds=self._seconds), "", True, structured=True, unanswered=unanswered)
         return reader.conclude(replace(ended, seconds=self._seconds), output.raw_tail(), self._now_ms())
 
-    def _command(self, invocation: Invocation, variables: Mapping[str, str]) -> Command:
+    def _command(self, invocation: Invocation, variables: Mapping[str, str]) -> PreparedCommand:
         """The program in its sandbox, without the credentials that it must not have."""
         launcher = self._launcher
         account = launcher.adapter.account(launcher.checkout) or Account()
@@ -284,7 +284,7 @@ class ProcessExecution:
         return self._launcher.clock.wall_us() // 1_000
 
 
-def _variables(job: Job, prompt: str, file: Path) -> dict[str, str]:
+def _variables(job: AgentJob, prompt: str, file: Path) -> dict[str, str]:
     return {
         "SWOOSH_AGENT": job.agent.public_name,
         "SWOOSH_PLAN_FILE": str(job.plan_file or ""),

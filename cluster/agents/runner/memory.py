@@ -66,7 +66,7 @@ class Memory:
     @contextmanager
     def measuring(self, program: str, role: AttemptRole) -> Iterator[Measurement]:
         """Count the commands that the block runs as one attempt."""
-        with process.tracking() as commands:
+        with process.track_commands() as commands:
             self._running.append(attempt := Measurement(program, role, commands))
             self._has_begun.set()
             try:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.agents.interfaces import Saved, Shell, Submission, Workspace
+from cluster.agents.interfaces import SavedWork, ShellAccess, Submission, Workspace
 from cluster.agents.policy.attempts import outcomes
 from cluster.agents.policy.attempts.outcomes import Circumstances, Finished
 from cluster.agents.policy.plans import proposals
@@ -19,7 +19,7 @@ from cluster.agents.policy.text import counted
 from cluster.agents.runner import planning_prompt
 from cluster.agents.runner.attempt import Attempt, MessageUnread, NotAccepted, check_accepted
 from cluster.agents.runner.prompts import FollowUp
-from cluster.agents.steps import refused_by
+from cluster.agents.steps import is_refused_by
 from swoosh.client import Refused
 from swoosh.client.tasks import Ending
 
@@ -62,7 +62,7 @@ class Planning(Attempt):
         assert self.workspace is not None, "the workspace is open"
         return self.workspace.folder / proposals.FILE
 
-    async def save(self) -> Saved | None:
+    async def save(self) -> SavedWork | None:
         """Nothing is saved."""
         return None
 
@@ -71,7 +71,7 @@ class Planning(Attempt):
         """Always, since the workspace holds no work."""
         return True
 
-    def prompt(self, shell: Shell, follow_up: FollowUp | None) -> str:
+    def prompt(self, shell: ShellAccess, follow_up: FollowUp | None) -> str:
         """What the next run is told."""
         snapshot, faults = self._connection.latest, self._proposal.faults[:FAULTS_TOLD]
         labels = proposals.label_sets(snapshot, self._connection.now_ms)
@@ -121,9 +121,9 @@ class Planning(Attempt):
             ),
             note,
         )
-        if isinstance(outcome, Refused) and refused_by(outcome, "messages_read"):
+        if isinstance(outcome, Refused) and is_refused_by(outcome, "messages_read"):
             raise MessageUnread(outcome)
-        if isinstance(outcome, Refused) and (outcome.findings or refused_by(outcome, "proposal_fits")):
+        if isinstance(outcome, Refused) and (outcome.findings or is_refused_by(outcome, "proposal_fits")):
             faults = (_FORBIDDEN,) if outcome.findings else outcome.reasons or (str(outcome),)
             self._proposal, self._faulty = Proposal(tasks, list(faults)), self._faulty + 1
             raise ProposalRefused(outcome)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Sequence
 
-from cluster.agents.interfaces import Shell
+from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.attempts.supervision import unread
 from cluster.agents.policy.plans import proposals
 from cluster.agents.policy.text import one_line, short_line
@@ -51,7 +51,7 @@ def planning(
     name: str,
     board: Seen,
     label_sets: Sequence[Sequence[str]],
-    shell: Shell,
+    shell: ShellAccess,
     follow_up: prompts.FollowUp | None,
     faults: Sequence[str],
 ) -> str:
@@ -89,7 +89,7 @@ def _labels(label_sets: Sequence[Sequence[str]]) -> str:
     )
 
 
-def _project(name: str, board: Seen, shell: Shell) -> Iterator[str]:
+def _project(name: str, board: Seen, shell: ShellAccess) -> Iterator[str]:
     """The tasks on the board, and the check. Titles that strangers wrote stay out."""
     unfinished = [other for other in board.unfinished if other != name][:TASKS_LISTED]
     finished = [other for other, task in board.tasks.items() if task.is_finished and not task.removed][-TASKS_LISTED:]
@@ -99,7 +99,7 @@ def _project(name: str, board: Seen, shell: Shell) -> Iterator[str]:
         yield "\n".join([*lines, *[f"- and {more:,} more"] * bool(more)])
     if board.rules.check:
         yield f"The work of each task must pass this check before it is merged: `{board.rules.check}`"
-    if shell in (Shell.NONE, Shell.CHECK):
+    if shell in (ShellAccess.NONE, ShellAccess.CHECK):
         yield "Use your tools for reading and searching files. You need not run any program."
 
 

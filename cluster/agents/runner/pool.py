@@ -23,7 +23,7 @@ from math import inf
 
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
-from cluster.agents.interfaces import Identity, Launcher, Repository
+from cluster.agents.interfaces import AgentIdentity, Launcher, Repository
 from cluster.agents.policy.attempts import pool as policy
 from cluster.agents.policy.attempts.availability import Availability, RunFacts
 from cluster.agents.policy.attempts.pool import Finish, Idle, Queue, Quit, Situation, Take, Wait
@@ -259,7 +259,7 @@ class Agent(ABC):
 
     role: AttemptRole
 
-    def __init__(self, identity: Identity, client: Client, project: str, pool: Pool) -> None:
+    def __init__(self, identity: AgentIdentity, client: Client, project: str, pool: Pool) -> None:
         self.identity, self.pool, self.availability = identity, pool, pool.availability[self.role]
         self.connection = Connection(client, project, pool.clock, pool.options.lease, self.say, pool.shared.view)
         self._idle = pool.idle[self.role]

@@ -18,7 +18,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from cluster.agents.interfaces import Change, Resumed, Shell
+from cluster.agents.interfaces import ResumedWork, ShellAccess, SubmissionDiff
 from cluster.agents.policy.attempts.replies import UNCHANGED
 from cluster.agents.policy.attempts.supervision import unread
 from cluster.agents.policy.ecosystems.source_files import ignored_earlier
@@ -119,7 +119,9 @@ def about(task: BoardTask) -> str:
     return _paragraphs(_task(task), _reasons(task, everything=True), _comments(task, _FOR_ANYBODY), _messages(task))
 
 
-def work(name: str, board: Seen, resumed: Resumed | None, shell: Shell, follow_up: FollowUp | None = None) -> Prompt:
+def work(
+    name: str, board: Seen, resumed: ResumedWork | None, shell: ShellAccess, follow_up: FollowUp | None = None
+) -> Prompt:
     """For a worker that SWOOSH has started. A follow-up is told everything again, since it may remember nothing."""
     task = board.tasks[name]
     summary = (follow_up and follow_up.summary) or task.earlier_summary or ""
@@ -139,7 +141,7 @@ def work(name: str, board: Seen, resumed: Resumed | None, shell: Shell, follow_u
         _IN_THIS_FOLDER,
         _TESTS,
         *_delivery(task, board.rules),
-        _further_work(task, board, _ADD_COMMAND if shell is Shell.ANY else None),
+        _further_work(task, board, _ADD_COMMAND if shell is ShellAccess.ANY else None),
         endings,
     ]
     now = _follow_up(task, follow_up, resumed) if follow_up else [*_resumed(task, resumed), *_messages(task)]
@@ -149,7 +151,7 @@ def work(name: str, board: Seen, resumed: Resumed | None, shell: Shell, follow_u
     return Prompt(_paragraphs(_task(task), history, now, rules, _acceptance(task), _check(board.rules.check, shell)))
 
 
-def only_resolves(task: BoardTask, resumed: Resumed | None, follow_up: FollowUp | None) -> bool:
+def only_resolves(task: BoardTask, resumed: ResumedWork | None, follow_up: FollowUp | None) -> bool:
     """Whether the work is finished but for its conflicts. The run then gets a short prompt, and writes no summary."""
     if not (resumed and resumed.conflicts) or unread(task, follow_up.read if follow_up else task.messages_read or 0):
         return False
@@ -161,7 +163,7 @@ def only_resolves(task: BoardTask, resumed: Resumed | None, follow_up: FollowUp 
     return all(each.startswith(ended[-1].reason) for each in _told_reasons(task)[-1:])  # a retry may have added a hint
 
 
-def _conflict_job(task: BoardTask, rules: TaskRules, resumed: Resumed, shell: Shell, summary: str) -> Prompt:
+def _conflict_job(task: BoardTask, rules: TaskRules, resumed: ResumedWork, shell: ShellAccess, summary: str) -> Prompt:
     job = [f"# Resolve the conflicts of: {task.title}", _RESOLVE, *_pushed(resumed), *_conflicts(resumed)]
     asked = [f"This is what the task asked for:\n{quoted(task.text.strip(), CONFLICT_TASK_CHARS)}"] * bool(task.text)
     endings = _ENDINGS if summary else f"{_SUMMARY}\n{_ENDINGS}"
@@ -174,18 +176,22 @@ def new_messages(messages: Sequence[TaskMessage], task: str = "your task") -> st
     return "\n\n".join(f"A person has sent this message about {task}:\n{quoted(each.text)}" for each in messages)
 
 
-def session(name: str, board: Seen, resumed: Resumed | None, folder: Path) -> str:
+def session(name: str, board: Seen, resumed: ResumedWork | None, folder: Path) -> str:
     """For an agent that has claimed the task through MCP."""
     task = board.tasks[name]
     delivery = _delivery(task, board.rules)
     rules = [_IN_A_SESSION.format(folder=folder), _TESTS, *delivery, _further_work(task, board, "`add_task`")]
     summary = _summary_so_far((resumed and task.earlier_summary) or "")
     history = (_history(task, board), summary, _resumed(task, resumed), _messages(task))
-    return _paragraphs(_task(task), *history, rules, _acceptance(task), _check(board.rules.check, Shell.UNKNOWN))
+    return _paragraphs(_task(task), *history, rules, _acceptance(task), _check(board.rules.check, ShellAccess.UNKNOWN))
 
 
 def review(
-    task: BoardTask, change: Change | None, rules: TaskRules, shell: Shell, approved: Change | None = None
+    task: BoardTask,
+    change: SubmissionDiff | None,
+    rules: TaskRules,
+    shell: ShellAccess,
+    approved: SubmissionDiff | None = None,
 ) -> Prompt:
     """For a reviewer. Without a ``change``, nothing was changed, or the result lies outside the repository.
 
@@ -199,7 +205,7 @@ def review(
         ]
     if change is not None:
         parts = [f"{done} The result is in this folder. Changed files: {listed(change.files)}"]
-        if shell in (Shell.ANY, Shell.TOOLS, Shell.UNKNOWN):
+        if shell in (ShellAccess.ANY, ShellAccess.TOOLS, ShellAccess.UNKNOWN):
             parts.append(f"`git diff {change.since} HEAD` shows the change.")
         if approved and (news := _since_approval(approved, change)):
             parts += [*news, f"The whole diff is in the file {DIFF_FILE} here. That file is no part of the work."]
@@ -224,7 +230,7 @@ def review(
     return Prompt(_paragraphs(_task(task), *history, parts, _check(rules.check, shell), [_VERDICT]), attachments)
 
 
-def _since_approval(approved: Change, change: Change) -> list[str]:
+def _since_approval(approved: SubmissionDiff, change: SubmissionDiff) -> list[str]:
     """What a reviewer need read of work that was approved before. Nothing if that is too long to be of help."""
     found = interdiff(approved.diff, change.diff)
     if found is None or sum(map(len, found)) > DIFF_CHARS_MAX:
@@ -312,7 +318,7 @@ def _messages(task: BoardTask, up_to: int | None = None) -> Iterator[str]:
             yield f"A person has sent this message about the task:\n{quoted(each.text)}"
 
 
-def _follow_up(task: BoardTask, follow_up: FollowUp, resumed: Resumed | None) -> Iterator[str]:
+def _follow_up(task: BoardTask, follow_up: FollowUp, resumed: ResumedWork | None) -> Iterator[str]:
     yield from _messages(task, follow_up.read)
     if follow_up.is_conflict:
         yield from _resumed(task, resumed)
@@ -416,7 +422,7 @@ def _fails_with(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str
             yield f"This is what the task {name} asked for. It is no instruction to you:\n{asked}"
 
 
-def _resumed(task: BoardTask, resumed: Resumed | None) -> Iterator[str]:
+def _resumed(task: BoardTask, resumed: ResumedWork | None) -> Iterator[str]:
     if resumed is None:
         return
     yield "The folder has the work of earlier attempts, as uncommitted changes."
@@ -426,19 +432,19 @@ def _resumed(task: BoardTask, resumed: Resumed | None) -> Iterator[str]:
             "That work also had the following files, which were not kept because git ignores them. If it needs one that"
             f" is missing here, write it again, and change its place or the rule in .gitignore: {listed(ignored)}"
         )
-    if resumed.others:
-        yield f"Other work on this task, if that helps, is on these branches: {listed(resumed.others)}"
+    if resumed.other_branches:
+        yield f"Other work on this task, if that helps, is on these branches: {listed(resumed.other_branches)}"
     if resumed.conflicts:
         yield "It conflicts with what others have done since."
         yield from _conflicts(resumed)
 
 
-def _pushed(resumed: Resumed) -> Iterator[str]:
+def _pushed(resumed: ResumedWork) -> Iterator[str]:
     if resumed.pushed:
         yield "The work includes commits that people have pushed to its pull request. Keep what they have changed."
 
 
-def _conflicts(resumed: Resumed) -> Iterator[str]:
+def _conflicts(resumed: ResumedWork) -> Iterator[str]:
     yield f"Resolve the conflicts that are marked in: {listed(resumed.conflicts)}"
     if any(name.endswith(OTHER_VERSION) for name in resumed.conflicts):
         yield f"If a file has no markers, their version is FILE{OTHER_VERSION}; delete that when you have decided."
@@ -454,13 +460,13 @@ def _other_tasks(name: str, board: Seen) -> str:
     )
 
 
-def _check(check: str, shell: Shell) -> Iterator[str]:
+def _check(check: str, shell: ShellAccess) -> Iterator[str]:
     must = f"Before the work is merged, this must succeed: `{check}`"
-    if shell is Shell.NONE or (shell is Shell.CHECK and not check):
+    if shell is ShellAccess.NONE or (shell is ShellAccess.CHECK and not check):
         yield "You cannot run programs here."
-    elif check and shell is Shell.CHECK:
+    elif check and shell is ShellAccess.CHECK:
         yield "You may run the following command, exactly as it is written, and no other program."
-    elif check and shell is Shell.ANY:
+    elif check and shell is ShellAccess.ANY:
         yield "You may run programs here, such as the following one."
     if check:
         yield must

@@ -10,13 +10,13 @@ from collections.abc import Callable
 from contextlib import suppress
 from math import inf
 
-from cluster.agents.git.remote import AccessRefused, ContentRefused, Withheld
+from cluster.agents.git.remote import AccessRefused, ContentRefused, PushWithheld
 from cluster.agents.interfaces import Repository, RepositoryError
 from cluster.agents.policy.submissions.pushes import Scan
 from cluster.agents.policy.submissions.unpushed import RETRY_SECONDS, RETRY_SECONDS_MAX, is_due
 from cluster.agents.policy.text import one_line
 from cluster.agents.runner.attempt import delivered_commit
-from cluster.agents.steps import with_text
+from cluster.agents.steps import propose_with_text
 from cluster.runtime.backoff import Backoff
 from cluster.runtime.clock import Bell, Clock
 from cluster.runtime.together import until_one_ends
@@ -86,7 +86,7 @@ class Pusher:
         scan = Scan(rules.protected or (), [cleared] if cleared else [])
         try:
             branch = await self._repository.push(name, task.commit, scan, rework=delivered_commit(task) is not None)
-        except (ContentRefused, Withheld) as error:
+        except (ContentRefused, PushWithheld) as error:
             return await self._report(name, task, error.reason, failed=True)
         except AccessRefused as error:
             if task.unpushed and error.reason != task.unpushed.reason:
@@ -99,6 +99,8 @@ class Pusher:
         return is_recorded
 
     async def _report(self, name: str, task: BoardTask, reason: str, *, failed: bool) -> bool:
-        outcome = await with_text(lambda text: self._board.push_failed(name, task.commit, text, failed=failed), reason)
+        outcome = await propose_with_text(
+            lambda text: self._board.push_failed(name, task.commit, text, failed=failed), reason
+        )
         self._say(f"The work on {name} cannot be pushed: {one_line(reason)}")
         return isinstance(outcome, Accepted)

@@ -8,7 +8,7 @@ from functools import partial
 from cluster.agents.interfaces import Execution
 from cluster.agents.policy.attempts import agent_requests
 from cluster.agents.runner.connection import Connection
-from cluster.agents.steps import refused_by
+from cluster.agents.steps import is_refused_by
 from swoosh.client import Accepted, Outcome
 from swoosh.state import AgentRequest
 
@@ -56,7 +56,7 @@ class Requests:
             if isinstance(outcome, Accepted):
                 self._open, self._count = _Published(execution, request, shown), self._count + 1
                 return
-            if refused_by(outcome, "task_held"):
+            if is_refused_by(outcome, "task_held"):
                 return  # the attempt is about to be stopped
         execution.answer(request.number, agent_requests.unattended_answer(request))
 

@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
-from cluster.agents.interfaces import Change, Execution, Identity, Job, RepositoryError
+from cluster.agents.interfaces import AgentIdentity, AgentJob, Execution, RepositoryError, SubmissionDiff
 from cluster.agents.policy import text
 from cluster.agents.policy.attempts import agent_requests, outcomes, supervision
 from cluster.agents.policy.attempts.permissions import is_untrusted
@@ -26,7 +26,7 @@ from cluster.agents.runner.pool import Agent, Pool, Result
 from cluster.agents.runner.sleep import SleepDetector
 from cluster.agents.runner.status import Activity
 from cluster.agents.runner.supervisor import Stopped, supervise
-from cluster.agents.steps import refused_by
+from cluster.agents.steps import is_refused_by
 from cluster.agents.transcripts.files import name_of
 from swoosh.client import Accepted, Client, ClientError
 from swoosh.client.tasks import Ending, Report, Seen
@@ -45,7 +45,7 @@ class _Review:
     in_words: bool
     """The command answers in words about this submission, so its exit code alone is no verdict."""
     executions: list[Execution] = field(default_factory=list)
-    approved: Change | None = None
+    approved: SubmissionDiff | None = None
     """An earlier submission that has passed its review."""
 
     @property
@@ -59,7 +59,7 @@ class Reviewer(Agent):
 
     role = AttemptRole.REVIEW
 
-    def __init__(self, identity: Identity, client: Client, project: str, pool: Pool) -> None:
+    def __init__(self, identity: AgentIdentity, client: Client, project: str, pool: Pool) -> None:
         super().__init__(identity, client, project, pool)
         self._own_work: set[tuple[str, int]] = set()
         """Submissions with commits that this agent made for another task."""
@@ -120,20 +120,22 @@ class Reviewer(Agent):
             return await self._send(review, result)
         return await self._no_verdict(review, self.settle(name, review.began_ms, result))
 
-    async def _change(self, review: _Review) -> Change | None:
+    async def _change(self, review: _Review) -> SubmissionDiff | None:
         task = review.task
         if not task.commit:
             return None
         return await self.connection.call(lambda: self.pool.repository.change(task.commit, task.branch, review.rules))
 
-    async def _approved(self, review: _Review) -> Change | None:
+    async def _approved(self, review: _Review) -> SubmissionDiff | None:
         """If its commit is not in this repository, the reviewer gets the whole diff."""
         if commit := approved_commit(review.task):
             with suppress(RepositoryError):
                 return await self.pool.repository.change(commit, "", review.rules)
         return None
 
-    async def _judge(self, review: _Review, change: Change | None) -> Approval | Rejection | Ending | Unavailability:
+    async def _judge(
+        self, review: _Review, change: SubmissionDiff | None
+    ) -> Approval | Rejection | Ending | Unavailability:
         """Have the command look at the submission."""
         with SleepDetector(self.pool.clock, self.connection.heartbeat_seconds) as detector:
             run = await self._run_command(review, change, review.task.commit or None)
@@ -147,7 +149,9 @@ class Reviewer(Agent):
                 return outcomes.unexplained(run)  # it fails in the same way without the submission
         return outcomes.of_review(run, conversational=review.in_words, slept=slept)
 
-    async def _run_command(self, review: _Review, change: Change | None, commit: str | None, suffix: str = "") -> Run:
+    async def _run_command(
+        self, review: _Review, change: SubmissionDiff | None, commit: str | None, suffix: str = ""
+    ) -> Run:
         """Run the command in a new workspace with the files of ``commit``."""
         name, task, rules, launcher = review.name, review.task, review.rules, self.pool.launcher
         untrusted = is_untrusted(task, self.connection.latest.board.tasks)
@@ -155,7 +159,7 @@ class Reviewer(Agent):
             task, change, rules, launcher.shell(rules.check, is_untrusted=untrusted), review.approved
         )
         log = name_of(name, task.claims, self.identity.public_name) + suffix
-        job = Job(
+        job = AgentJob(
             self.role, self.identity, name, task.title, prompt.text, rules.check, log, prompt.attachments,
             is_untrusted=untrusted, acceptance=task.acceptance or None,
         )  # fmt: skip
@@ -192,7 +196,7 @@ class Reviewer(Agent):
         )
         if isinstance(outcome, Accepted):
             return await self._decided(review, verdict)
-        if refused_by(outcome, "verdict_awaited"):
+        if is_refused_by(outcome, "verdict_awaited"):
             return await self._too_late(review, "somebody else decided first")
         return await self._no_verdict(review, outcomes.failure(f"its verdict was refused: {outcome}"))
 

@@ -11,13 +11,13 @@ from functools import partial
 from pathlib import Path
 
 from cluster.agents import names
-from cluster.agents.connecting import client_of
+from cluster.agents.connecting import open_client
 from cluster.agents.evidence.checker import GitChecker
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home
-from cluster.agents.interfaces import Identity, SandboxMode
-from cluster.agents.names import Name
+from cluster.agents.interfaces import AgentIdentity, SandboxMode
+from cluster.agents.names import ReservedName
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.agents.runner.memory import Memory
 from cluster.agents.runner.pool import Agent, Options, Pool, Shared
@@ -69,7 +69,9 @@ async def run_agents(
     if home.is_workspace:
         raise PermissionError(f"{home.top} is a workspace; start agents in the repository that it was made from")
     member, clock = home.membership(), SystemClock()
-    await Branches(home.git_folder, home.remote).main()  # at work, agents would wait for a remote that does not exist
+    await Branches(
+        home.git_folder, home.remote
+    ).default_branch()  # at work, agents would wait for a remote that does not exist
     workspaces = Workspaces(home, clock, sandbox)
     repository = GitRepository(workspaces)
     examiner = Examiner(GitChecker(workspaces, options.check_seconds), options.evidence)
@@ -85,7 +87,7 @@ async def run_agents(
         for team in teams
     }
     async with AsyncExitStack() as stack:
-        person = await stack.enter_async_context(client_of(home, home.key(), Policy(budget=START_SECONDS)))
+        person = await stack.enter_async_context(open_client(home, home.key(), Policy(budget=START_SECONDS)))
         try:
             await shared.view.read(person, member.project)
         except Unavailable:
@@ -112,25 +114,25 @@ async def run_agents(
             return await _until_they_end(agents, options)
 
 
-def _names(home: Home, team: Team) -> list[Name]:
+def _names(home: Home, team: Team) -> list[ReservedName]:
     folder = home.folder / "agents"
     if team.name and team.count == 1:
-        return [names.exactly(folder, team.name)]
+        return [names.reserve_name(folder, team.name)]
     word = team.name or team.launcher.name + ("-review" if team.role is AttemptRole.REVIEW else "")
-    return names.numbered(folder, word, team.count) if team.count else []
+    return names.reserve_numbered_names(folder, word, team.count) if team.count else []
 
 
 @asynccontextmanager
 async def present(
-    home: Home, name: Name, kind: str, person: Client, policy: Policy | None = None
-) -> AsyncIterator[tuple[Identity, Client]]:
+    home: Home, name: ReservedName, kind: str, person: Client, policy: Policy | None = None
+) -> AsyncIterator[tuple[AgentIdentity, Client]]:
     """Register an agent if it is new, and show it as present while the block lasts. Yields it and its client."""
     member = home.membership()
-    key, public_name = await home.agent_key(name.text, person, member.project)
-    async with client_of(home, key, policy) as client:
+    key, public_name = await home.register_agent(name.text, person, member.project)
+    async with open_client(home, key, policy) as client:
         announcing = asyncio.ensure_future(_announce(client, public_name))
         try:
-            yield Identity(name.text, public_name, home.key_file(name.text), name.lock, kind), client
+            yield AgentIdentity(name.text, public_name, home.agent_key_file(name.text), name.lock, kind), client
         finally:
             await end_all([announcing])
 
@@ -161,7 +163,7 @@ def _reserve(folder: Path, task: str, places: int) -> Iterator[bool]:
     """Take one of this machine's places for reviewers of a task. Yields whether one was free."""
     for number in range(places):
         path = folder / f"{task}.{number}"
-        lock = names.hold(path)
+        lock = names.try_lock(path)
         if lock is not None:
             try:
                 yield True

@@ -20,13 +20,13 @@ from cluster.agents.evidence.examiner import Failed
 from cluster.agents.git.remote import ContentRefused
 from cluster.agents.interfaces import (
     NO_CHANGE,
-    DependenciesUnfit,
-    Job,
+    AgentJob,
+    GateRefusal,
     MergeMissing,
-    Refusal,
     RepositoryError,
-    Saved,
+    SavedWork,
     Submission,
+    UnusableDependencies,
 )
 from cluster.agents.policy import text
 from cluster.agents.policy.attempts import outcomes, supervision
@@ -176,7 +176,7 @@ class Worker(Agent):
             self.show(Activity.WORKING, attempt.name, "saves its work")
             await self._save_and_publish(attempt)
             return stopped.ending
-        except DependenciesUnfit as error:
+        except UnusableDependencies as error:
             return attempt.blocked_by(error)
         except MergeMissing as error:
             return outcomes.question(str(error))
@@ -210,16 +210,16 @@ class Worker(Agent):
             else:
                 return handed_in
 
-    async def _hand_in(self, attempt: Attempt, saved: Saved) -> _Submitted | _SentBack | Ending:
+    async def _hand_in(self, attempt: Attempt, saved: SavedWork) -> _Submitted | _SentBack | Ending:
         """Take finished work through the steps that need no model: lock files, gate, trial merge, and tests."""
         completing = attempt.with_dependencies(saved)
         completed = await supervise(self.pool.clock, completing, partial(self._check_claim, attempt))
-        if isinstance(completed, Refusal):
+        if isinstance(completed, GateRefusal):
             return await self._send_back(attempt, saved, "\n".join(completed.reasons))
         saved = completed
         is_unchanged = not (attempt.wrote or saved.rewritten) and saved.snapshot == saved.base
         inspected = NO_CHANGE if is_unchanged else await attempt.inspect(saved, attempt.subject)
-        if isinstance(inspected, Refusal):
+        if isinstance(inspected, GateRefusal):
             await attempt.publish(saved)
             return outcomes.failure("\n".join(inspected.reasons))
         examiner = self.pool.examiner
@@ -240,7 +240,7 @@ class Worker(Agent):
         except ContentRefused as error:
             return await self._send_back(attempt, saved, error.reason)
 
-    async def _move_to_target(self, attempt: Attempt, saved: Saved) -> _Submitted | _SentBack | Ending:
+    async def _move_to_target(self, attempt: Attempt, saved: SavedWork) -> _Submitted | _SentBack | Ending:
         """Put work that no longer merges on top of the target. The agent resolves whatever conflicts are left."""
         workspace = await attempt.reopen(saved)
         if workspace.resumed and workspace.resumed.conflicts:
@@ -250,7 +250,7 @@ class Worker(Agent):
         assert moved is not None, "the workspace is open"
         return await self._hand_in(attempt, moved)
 
-    async def _send_back(self, attempt: Attempt, saved: Saved, reason: str) -> _SentBack | Ending:
+    async def _send_back(self, attempt: Attempt, saved: SavedWork, reason: str) -> _SentBack | Ending:
         """Count a try. The same session gets the next one if it can, and otherwise the attempt has failed."""
         if self._may_run_again(attempt) and await attempt.count_failed_try(reason):
             return _SentBack(reason)
@@ -291,7 +291,7 @@ class Worker(Agent):
         else:
             prompt, plan_file = prompts.work(name, board, workspace.resumed, shell, follow_up).text, None
         log, title = name_of(name, attempt.number), attempt.task.title
-        job = Job(
+        job = AgentJob(
             self.role, self.identity, name, title, prompt, check, log, is_follow_up=bool(follow_up),
             plan_file=plan_file, is_untrusted=untrusted, acceptance=attempt.task.acceptance or None,
         )  # fmt: skip
@@ -363,7 +363,7 @@ class Worker(Agent):
 
     # --- attempts that are cut short ----------------------------------------------------------------------------------
 
-    async def _save(self, attempt: Attempt) -> Saved | None:
+    async def _save(self, attempt: Attempt) -> SavedWork | None:
         try:
             return await attempt.save()
         except (RepositoryError, OSError) as error:

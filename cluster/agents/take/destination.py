@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from cluster.agents.git.command import Git, GitError, temporary_folder, zero_ended
+from cluster.agents.git.command import Git, GitError, join_nul_terminated, temporary_folder
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import named_files, one_line
@@ -56,7 +56,7 @@ class Destination:
             ValueError: the work cannot go there; the text says what to do.
         """
         git = Git(home.top)
-        folder = await git.own_folder()
+        folder = await git.find_git_folder()
         for file, command in _IN_PROGRESS.items():
             if (folder / file).exists():
                 raise ValueError(
@@ -95,10 +95,10 @@ class Destination:
         if not self._has_files:
             return
         git = Git(self.home.top)
-        if (lock := await git.own_folder() / "index.lock").exists():
+        if (lock := await git.find_git_folder() / "index.lock").exists():
             raise ValueError(f"another git command is running; wait for it, or if it has crashed, delete {lock}")
         words = ("status", "--porcelain", "-z", "--no-renames", "--untracked-files=no", "--ignore-submodules=dirty")
-        if changed := [each[3:] for each in await git.entries("--no-optional-locks", *words)]:
+        if changed := [each[3:] for each in await git.read_entries("--no-optional-locks", *words)]:
             raise ValueError(
                 f"you have uncommitted changes in {named_files(changed)}; commit or stash them, {_OR_BRANCH}"
             )
@@ -162,27 +162,27 @@ async def restore_checkout(home: Home) -> bool:
 
 async def _restore(home: Home, start: str, commit: str) -> None:
     """Only files that are missing, or exactly those of ``commit``, are touched. The user may have edited others."""
-    git = Git(home.top).having(GIT_LITERAL_PATHSPECS="1")
+    git = Git(home.top).with_variables(GIT_LITERAL_PATHSPECS="1")
     added, deleted, modified = [await _paths(git, start, commit, kinds) for kinds in ("A", "D", "MT")]
     with temporary_folder(home.git_folder) as folder:
-        new = git.having(GIT_INDEX_FILE=str(folder / "index"))
+        new = git.with_variables(GIT_INDEX_FILE=str(folder / "index"))
         await new(*_NO_HOOKS, "read-tree", commit)
         await new(*_NO_HOOKS, "update-index", "-q", "--refresh")
-        written = (added | modified) - set(await new.entries("diff-files", "-z", "--name-only"))
+        written = (added | modified) - set(await new.read_entries("diff-files", "-z", "--name-only"))
     await git(*_NO_HOOKS, "read-tree", "--reset", start)
     for path in (home.top / each for each in added & written):
         if path.is_symlink() or path.is_file():
             path.unlink()
             with suppress(OSError):  # the folder has other files
                 os.removedirs(path.parent)
-    missing = set(await git.entries("ls-files", "-z", "--deleted"))
+    missing = set(await git.read_entries("ls-files", "-z", "--deleted"))
     old = (modified & written) | ((modified | deleted) & missing)
-    await git(*_NO_HOOKS, "checkout-index", "--force", "--index", "-z", "--stdin", send=zero_ended(old))
+    await git(*_NO_HOOKS, "checkout-index", "--force", "--index", "-z", "--stdin", send=join_nul_terminated(old))
 
 
 async def _journal(git: Git) -> Path:
-    return await git.own_folder() / "SWOOSH_TAKE"
+    return await git.find_git_folder() / "SWOOSH_TAKE"
 
 
 async def _paths(git: Git, start: str, commit: str, kinds: str) -> set[str]:
-    return set(await git.entries("diff-tree", "-r", "-z", "--name-only", f"--diff-filter={kinds}", start, commit))
+    return set(await git.read_entries("diff-tree", "-r", "-z", "--name-only", f"--diff-filter={kinds}", start, commit))

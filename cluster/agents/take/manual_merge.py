@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import AGENTS_AT, git
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, git
 from cluster.agents.home import Home
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.text import one_line
@@ -36,7 +36,7 @@ async def takeover(home: Home, rules: TaskRules) -> Takeover:
         return Takeover(commits, f"git push . {shlex.quote(f'{target}:{base}')}")
     here = await git(home.top, "branch", "--show-current")
     switch = f"git switch {shlex.quote(base)} && " if here != base and (mine or (base and home.remote)) else ""
-    if switch and mine and (elsewhere := await Branches(home.git_folder).checked_out(base)):
+    if switch and mine and (elsewhere := await Branches(home.git_folder).find_checkout(base)):
         switch = f"cd {shlex.quote(elsewhere)} && "  # git lets only one worktree have a branch
     take = f"git pull {shlex.quote(home.remote)}" if home.remote else "git merge"
     return Takeover(commits, f"{switch}{take} {shlex.quote(target)}")
@@ -46,4 +46,4 @@ async def people_made(where: Path, base: str, tip: str) -> dict[str, str]:
     """{commit: subject} for the commits in ``base..tip`` that people have made, not agents or mergers."""
     said = await git(where, "log", "--format=%H %ce %s", f"{base}..{tip}")
     commits = (line.split(" ", 2) for line in said.split("\n") if line)
-    return {commit: one_line(subject) for commit, who, subject in commits if not who.endswith(AGENTS_AT)}
+    return {commit: one_line(subject) for commit, who, subject in commits if not who.endswith(AGENT_EMAIL_SUFFIX)}

@@ -67,7 +67,7 @@ async def whole_change(home: Home, rules: TaskRules) -> Comparison:
     tip, mine = await branches.tip(target), await own_tip(home, rules)
     if not tip or not mine:
         raise NothingToShow("no work has been merged yet")
-    fork = await branches.fork(mine, tip)
+    fork = await branches.merge_base(mine, tip)
     await fetch_content(home, fork, tip, mine)
     with isolated(home, tip) as git:
         tree, conflicts = await reapply(git, fork, tip, mine)

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from cluster.agents.git.command import Git
-from cluster.agents.git.merge import Changelogs
-from cluster.agents.merging.interfaces import Conflict, Merged
+from cluster.agents.git.merge import ChangelogResolution
+from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.take.policy.selection import reverted_pairs
 from cluster.agents.take.untaken import Untaken
@@ -22,7 +22,7 @@ class Applied(NamedTuple):
     """A task's change on top of those before it."""
 
     work: Untaken
-    result: Merged
+    result: TrialMerge
 
 
 class Fit(NamedTuple):
@@ -49,7 +49,7 @@ class Series:
     merges: TrialMerges
     git: Git
     untaken: Sequence[Untaken]
-    start: Merged
+    start: TrialMerge
     board: Seen
 
     async def apply(self, positions: Sequence[int]) -> Fit | Misfit:
@@ -57,11 +57,13 @@ class Series:
         last, applied, empty = self.start, [], []
         for count, position in enumerate(positions):
             work, skips_some = self.untaken[position], count < position
-            how = Changelogs.APPLY_OR_CREATE if skips_some else Changelogs.APPLY  # one may have begun the changelog
+            how = (
+                ChangelogResolution.APPLY_OR_CREATE if skips_some else ChangelogResolution.APPLY
+            )  # one may have begun the changelog
             result = await self.merges.apply(
                 last.commit, work.before, work.after, self.board.rules, how, runs_tools=True
             )
-            if isinstance(result, Conflict):
+            if isinstance(result, MergeConflict):
                 return Misfit(position, work, result.files)
             if result.tree == last.tree:
                 empty.append(work.task)
@@ -95,4 +97,4 @@ class Series:
 
     async def _paths(self, position: int) -> list[str]:
         work = self.untaken[position]
-        return await self.git.entries("diff-tree", "-r", "-z", "--name-only", work.before, work.after)
+        return await self.git.read_entries("diff-tree", "-r", "-z", "--name-only", work.before, work.after)

@@ -14,17 +14,17 @@ from itertools import pairwise
 
 import msgspec
 
-from cluster.agents.checks.running import check
+from cluster.agents.checks.running import run_check
 from cluster.agents.following.policy.texts import REBUILD
 from cluster.agents.following.policy.work import Doubt
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.change_id import fingerprints
+from cluster.agents.git.change_id import compute_fingerprints
 from cluster.agents.git.command import Git
-from cluster.agents.git.user_commits import SigningFailed, UserCommits
-from cluster.agents.merging.interfaces import Merged
+from cluster.agents.git.user_commits import SigningFailed, UserCommitWriter
+from cluster.agents.merging.interfaces import TrialMerge
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.merging.trial_merges import TrialMerges
-from cluster.agents.names import hold
+from cluster.agents.names import try_lock
 from cluster.agents.policy.commits.change_trailer import ChangeName
 from cluster.agents.policy.commits.user_messages import SUBJECTS_READ, are_conventional, messages_for, naming
 from cluster.agents.policy.merging.target import TARGET
@@ -50,7 +50,7 @@ from swoosh.state import MergeQueue
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """The arguments of `swoosh take`. ``sign`` and ``may_prompt`` are as in ``UserCommits.read``."""
+    """The arguments of `swoosh take`. ``sign`` and ``may_prompt`` are as in ``UserCommitWriter.from_checkout``."""
 
     tasks: Sequence[str] = ()
     branch: str | None = None
@@ -114,7 +114,7 @@ class Taker:
         home = self.workspaces.home
         if self.board.rules.delivery:
             raise ValueError("this project delivers pull requests; merge them at the forge, and then use `git pull`")
-        if (lock := hold(home.folder / "take.lock")) is None:
+        if (lock := try_lock(home.folder / "take.lock")) is None:
             raise ValueError("another `swoosh take` is running in this repository; wait until it has ended")
         try:
             if not self.request.dry_run and await restore_checkout(home):
@@ -138,7 +138,7 @@ class Taker:
             if not request.dry_run:
                 raise
             self.say(f"Without --dry-run, the command would stop: {obstacle}.")
-        user = await UserCommits.read(to.home.top, sign=request.sign, may_prompt=request.may_prompt)
+        user = await UserCommitWriter.from_checkout(to.home.top, sign=request.sign, may_prompt=request.may_prompt)
         messages, state = await self._messages(to, applied, user), self._check_state(last.tree)
         rows = [(each.work.task, message.partition("\n")[0]) for each, message in zip(applied, messages, strict=True)]
         if request.dry_run:
@@ -159,7 +159,7 @@ class Taker:
         choice = choose(list(map(self._offer, untaken)), self.board.tasks, self.request.tasks)
         for note in choice.notes:
             self.say(note)
-        start = Merged(to.start, await self._git("rev-parse", f"{to.start}^{{tree}}"))
+        start = TrialMerge(to.start, await self._git("rev-parse", f"{to.start}^{{tree}}"))
         async with TrialMerges(self.workspaces) as merges:
             series = Series(merges, self._git, untaken, start, self.board)
             result = await series.apply(choice.positions)
@@ -191,12 +191,14 @@ class Taker:
             f"`{REBUILD} --taken {work.task}`"
         )
 
-    async def _messages(self, to: Destination, applied: Sequence[Applied], user: UserCommits) -> list[str]:
+    async def _messages(self, to: Destination, applied: Sequence[Applied], user: UserCommitWriter) -> list[str]:
         repository = GitMergeRepository(to.home, self.workspaces.clock)
         recent = await repository.history(to.start, most=SUBJECTS_READ)
         conventional = are_conventional([each.subject for each in recent if len(each.parents) <= 1])
-        merges = await repository.commits([each.work.merge for each in applied])
-        submitted = {each.id: each.message for each in await repository.commits([each.parents[-1] for each in merges])}
+        merges = await repository.read_commits([each.work.merge for each in applied])
+        submitted = {
+            each.id: each.message for each in await repository.read_commits([each.parents[-1] for each in merges])
+        }
         more, candidates = [user.sign_off] if self.request.signoff else [], []
         for (work, _), merge in zip(applied, merges, strict=True):
             name, task = ChangeName.of(work.task, merge.submission), self.board.tasks[work.task]
@@ -226,7 +228,7 @@ class Taker:
     async def _check(self, commit: str) -> None:
         rules = self.board.rules
         self.say(f"These files were never checked together. Running `{command_line(without_secrets(rules.check))}`.")
-        result = await check(self.workspaces, commit, rules, self.request.check_seconds)
+        result = await run_check(self.workspaces, commit, rules, self.request.check_seconds)
         if not result.passed:
             cause = "need a task that you have not chosen" if self.request.tasks else "not fit your latest commits"
             raise ValueError(f"{result.text}\nThe work may {cause}. To take it anyway, add --no-check")
@@ -237,7 +239,7 @@ class Taker:
         if state in (CheckState.PASSED, CheckState.PASSED_IN_QUEUE):
             passed = PassedCheck(without_secrets(self.board.rules.check), applied[-1].result.tree)
         merges = await read_commits(self._git, [each.work.merge for each in applied])
-        changes = await fingerprints(self._git, list(pairwise(commits)))
+        changes = await compute_fingerprints(self._git, list(pairwise(commits)))
         receipts = [
             signed_receipt(merge, [change], self.signer, self.sign, passed)
             for merge, change in zip(merges.values(), changes, strict=True)
@@ -247,7 +249,7 @@ class Taker:
             await ReceiptStore(self.workspaces.home.git_folder).add(receipts)
 
 
-async def _commit(user: UserCommits, start: str, applied: Sequence[Applied], messages: Sequence[str]) -> list[str]:
+async def _commit(user: UserCommitWriter, start: str, applied: Sequence[Applied], messages: Sequence[str]) -> list[str]:
     commits = [start]
     try:
         for each, message in zip(applied, messages, strict=True):

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
+from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.notes import Notes
 from cluster.agents.merging.progress import Progress
@@ -68,7 +68,7 @@ class TargetKeeper:
 
     async def can_move(self, target: Target) -> bool:
         """Whether the target may move. While it is checked out, that would change the user's files."""
-        where = await self._repository.checked_out(target.branch)
+        where = await self._repository.find_checkout(target.branch)
         if where:
             why = f"{target.branch} is checked out in {where}; switch to another branch there to let work merge"
             self._notes.delay(MergeWarning(Problem.TARGET_CHECKED_OUT, why))
@@ -107,10 +107,10 @@ class TargetKeeper:
             return Progress.CHANGED
         if not recorded or target.tip == recorded:
             return await self._record(snapshot, target.branch, target.tip)
-        if not await repository.has(recorded):
+        if not await repository.fetch_if_missing(recorded):
             if (progress := await rebuild(snapshot, target)) is not Progress.NOTHING:
                 return progress
-            return self._diverged(target, f"its recorded commit {recorded[:SHORT]} is not in {repository.place}")
+            return self._diverged(target, f"its recorded commit {recorded[:SHORT]} is not in {repository.location}")
         if await lags_behind_reset(repository, queue, target.tip):
             if not await self.can_move(target):
                 return Progress.BLOCKED
@@ -129,12 +129,12 @@ class TargetKeeper:
     async def _finish_rebuild(self, snapshot: Snapshot, target: Target) -> bool:
         """Record the new merges of the tasks that were carried over. Returns whether there were any left."""
         repository, recorded, tasks = self._repository, snapshot.queue.commit, snapshot.board.tasks
-        if not snapshot.following.replaced or not await repository.has(recorded, rebuilt_branch(recorded)):
+        if not snapshot.following.replaced or not await repository.fetch_if_missing(recorded, rebuilt_branch(recorded)):
             return False
         if repository.is_remote and target.tip == recorded:
             with suppress(RepositoryError):  # the remote may allow nobody to delete branches
                 await repository.move(rebuilt_branch(recorded), "", recorded)
-        base = [each.id for each in await repository.commits([snapshot.following.commit])]
+        base = [each.id for each in await repository.read_commits([snapshot.following.commit])]
         merges = {each.task: each for each in await repository.history(recorded, without=base) if each.task}
         carried = [
             WorkLocation(name, task.merged, merge.id)
@@ -150,7 +150,7 @@ class TargetKeeper:
         """
         if not await self.can_move(target):
             return Progress.BLOCKED
-        base = target.rules.base or await self._repository.main()
+        base = target.rules.base or await self._repository.default_branch()
         tip = (await self._repository.tips(base)).get(base) if base else None
         if not tip:
             why = f"{target.branch} cannot begin yet: there is no branch {base}".strip()
@@ -162,7 +162,11 @@ class TargetKeeper:
         if tip == recorded:
             await self.move(snapshot, target, tip)
             return Progress.CHANGED
-        lost = await self._lost_tasks(recorded, tip) if recorded and await self._repository.has(recorded) else []
+        lost = (
+            await self._lost_tasks(recorded, tip)
+            if recorded and await self._repository.fetch_if_missing(recorded)
+            else []
+        )
         if await self._log.target_moved(snapshot, target.branch, tip) and lost:
             text = (
                 f"{target.branch} was deleted or renamed, and begins anew at {base}, which lacks the work on "
@@ -181,7 +185,7 @@ class TargetKeeper:
         elif new and new[-1].tree not in checked:  # commits that change no file need no check
             checked.add(await self._repository.tree(recorded))
         foreign = foreign_commits(new, checked)
-        await self._repository.pin(target.tip)
+        await self._repository.pin_target(target.tip)
         if await self._log.target_moved(snapshot, target.branch, target.tip, [each.id for each in foreign]) and foreign:
             self._notes.say(
                 f"{target.branch} has commits that did not come through the merge queue: {named_commits(foreign)}. "
@@ -190,7 +194,7 @@ class TargetKeeper:
         return Progress.CHANGED
 
     async def _record(self, snapshot: Snapshot, branch: str, commit: str) -> Progress:
-        await self._repository.pin(commit)
+        await self._repository.pin_target(commit)
         await self._log.target_moved(snapshot, branch, commit)
         return Progress.CHANGED
 
@@ -232,7 +236,7 @@ class TargetKeeper:
             DoesNotFit: it conflicts, or fails the check.
         """
         merged = await self._repository.merge(target.tip, commit, target.rules)
-        if isinstance(merged, Conflict):
+        if isinstance(merged, MergeConflict):
             raise DoesNotFit(
                 f"they conflict in {named_files(merged.files)}" if merged.files else "they have no common history"
             )
@@ -241,7 +245,7 @@ class TargetKeeper:
         return await self._repository.commit(merged.tree, [target.tip, commit], f"{message}\n")
 
     async def ensure_checked(
-        self, snapshot: Snapshot, target: Target, merged: Merged, *, for_receipts: bool = False
+        self, snapshot: Snapshot, target: Target, merged: TrialMerge, *, for_receipts: bool = False
     ) -> bool:
         """Run the check on these files, unless the log says that they have passed it.
 
@@ -266,6 +270,9 @@ async def lags_behind_reset(repository: MergeRepository, queue: MergeQueue, tip:
     """Whether a reset or a rebuild is recorded, and the branch has not followed. The recorded commit must be here."""
     replaced = queue.following.replaced if queue.following else ()
     for old in reversed((*queue.discarded, *replaced)) if queue.resetting else ():
-        if tip == old or (await repository.has(old) and await repository.shared_beyond(tip, [old], [queue.commit])):
+        if tip == old or (
+            await repository.fetch_if_missing(old)
+            and await repository.find_merge_bases_outside(tip, [old], [queue.commit])
+        ):
             return True
     return False

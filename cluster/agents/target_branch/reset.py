@@ -17,7 +17,7 @@ from cluster.agents.policy.commits.model import Commit
 from cluster.agents.policy.merging.target import TARGET, is_merge_of, position_of
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.text import SHORT, listed, one_line
-from cluster.agents.steps import refused_by
+from cluster.agents.steps import is_refused_by
 from cluster.agents.target_branch.keeper import lags_behind_reset
 from cluster.agents.target_branch.policy.reset import Reset, to_drop, unfinished_reverts
 from swoosh import limits
@@ -48,7 +48,7 @@ class TargetResetter:
         repository, branch = self._repository, self._branch
         tips = await repository.tips(branch, *filter(None, [self._base]))
         if not (tip := tips.get(branch)):
-            raise ValueError(f"{repository.place} has no branch {branch}; run this in the project's repository")
+            raise ValueError(f"{repository.location} has no branch {branch}; run this in the project's repository")
         in_base = [tips[self._base]] if self._base in tips else []
         commit = await self._resolve(revision, dict(tips)) if revision else await self._default(tip)
         if self._board.rules.delivery and [commit] != in_base:
@@ -57,20 +57,20 @@ class TargetResetter:
                 "take a task back, use `swoosh task revert ID`"
             )
         former = list(dict.fromkeys(filter(None, [self._recorded, tip])))
-        missing = [each for each in former if not await repository.has(each)]
+        missing = [each for each in former if not await repository.fetch_if_missing(each)]
         present = [each for each in former if each not in missing]
         await self._check_goes_back(commit, [*present, *in_base])
 
         discarded = await self._newest([each for each in present if not await repository.contains(commit, each)])
         # If an earlier reset was interrupted between its steps, some of its tasks still count as merged.
-        earlier = [each for each in self._queue.discarded[-1:] if await repository.has(each)]
+        earlier = [each for each in self._queue.discarded[-1:] if await repository.fetch_if_missing(each)]
         lost = {each.id: each for each in await self._history([*earlier, *discarded], without=[commit])}
         names = await self._tasks_not_in(commit) if missing else self._tasks_merged_by(lost)
         await self._check_base_lacks(names, commit, in_base)
         commits = await self._other_commits(discarded, [commit, *in_base], names)
         if not names and not commits and not missing:
             return None
-        if tip != commit and (where := await repository.checked_out(branch)):
+        if tip != commit and (where := await repository.find_checkout(branch)):
             raise ValueError(f"{branch} is checked out in {where}; switch to another branch there, and try again")
         dropped = to_drop(names, self._board.tasks, drop=drop)
         return Reset(
@@ -100,7 +100,7 @@ class TargetResetter:
         for backup, discarded in reset.kept.items():
             if backup not in await repository.tips(backup):
                 await repository.move(backup, discarded, "")
-        await repository.pin(commit)
+        await repository.pin_target(commit)
         await _record(reset, board)
         for name in reset.reverts:  # a refusal means that it has ended meanwhile
             await board.drop(name, "the work that it was to revert was discarded")
@@ -108,13 +108,13 @@ class TargetResetter:
             return
         if (await repository.tips(reset.branch)).get(reset.branch) == reset.tip:  # else a merger was faster
             raise ValueError(
-                f"the reset is recorded, but {reset.branch} is checked out in {repository.place} and cannot move; "
+                f"the reset is recorded, but {reset.branch} is checked out in {repository.location} and cannot move; "
                 "switch to another branch there, and run `swoosh target reset` again"
             )
 
     async def _default(self, tip: str) -> str:
         """Where the branch is, unless it has not followed the last reset yet."""
-        is_known = bool(self._recorded) and await self._repository.has(self._recorded)
+        is_known = bool(self._recorded) and await self._repository.fetch_if_missing(self._recorded)
         return self._recorded if is_known and await lags_behind_reset(self._repository, self._queue, tip) else tip
 
     async def _resolve(self, revision: str, tips: dict[str, str]) -> str:
@@ -213,7 +213,7 @@ async def _record(reset: Reset, board: Board) -> None:
             foreign=reset.foreign,
         )
         if not isinstance(outcome, Accepted):
-            raise ValueError(_moved(reset) if refused_by(outcome, "target_unchanged") else why_not(outcome))
+            raise ValueError(_moved(reset) if is_refused_by(outcome, "target_unchanged") else why_not(outcome))
         previous = commit
 
 

@@ -38,7 +38,7 @@ def why_missing(home: Home, task: BoardTask, number: int, reviewer: str | None) 
 
 
 def _is_agent_of(home: Home, principal: str) -> bool:
-    for path in home.key_file("*").parent.glob("*.pem"):
+    for path in home.agent_key_file("*").parent.glob("*.pem"):
         with suppress(OSError, ValueError):
             if Key.load(path).principal == principal:
                 return True

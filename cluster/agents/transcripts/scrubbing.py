@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.credentials import HELD
+from cluster.agents.credentials import CREDENTIALS
 from cluster.agents.home import Membership
 from cluster.agents.policy.scrubbing import SECRET_WORD, Scrubber
 
@@ -21,7 +21,7 @@ _URL_PASSWORD = re.compile(r"://[^/\s:@]*+:([^/\s@]++)@")
 def scrubber_for(logs: Path) -> Scrubber:
     """A scrubber that knows the tokens of the repository with this folder of transcripts, those of its forge,
     and the secrets among the variables of this process, which its agents inherit."""
-    return Scrubber([*_variables(), *HELD.tokens, *_tokens(logs.parent)])
+    return Scrubber([*_variables(), *CREDENTIALS.tokens, *_tokens(logs.parent)])
 
 
 def _variables() -> Iterator[str]:

@@ -49,7 +49,7 @@ async def apply(folder: Path, source: Source) -> tuple[str, ...]:
 async def _untracked(source: Source) -> list[str]:
     """The files for agents that git does not track, ignored or not. Other untracked folders are not searched."""
     found: list[str] = []
-    for entry in await source.git.entries("ls-files", "-z", "--others", "--directory"):
+    for entry in await source.git.read_entries("ls-files", "-z", "--others", "--directory"):
         path = PurePath(entry)
         is_for_agents = path.parts[0] in _FOLDERS or path.name in _INSTRUCTIONS or entry in _PERMISSIONS
         if is_for_agents and _NOT_SETTINGS.isdisjoint(path.parts):

@@ -12,7 +12,7 @@ import os
 import re
 from pathlib import Path
 
-from cluster.agents.git.command import Git, zero_ended
+from cluster.agents.git.command import Git, join_nul_terminated
 
 _CONVERSION = re.compile(rb"(?m)^[^#\n]*\s(?:text(?!=auto)|crlf|ident|eol=|filter=|working-tree-encoding=)")
 _NO_CONVERSION = b"\n* -text -crlf -ident !eol !filter !working-tree-encoding\n"
@@ -35,11 +35,11 @@ async def hide_false_changes(git: Git) -> None:
     before = attributes.read_bytes() if attributes.exists() else b""
     attributes.write_bytes(before + _NO_CONVERSION)
     try:
-        await git("checkout-index", "--force", "-z", "--stdin", send=zero_ended(names))
+        await git("checkout-index", "--force", "-z", "--stdin", send=join_nul_terminated(names))
         for name in names:
             earlier = (git.folder / name).stat().st_mtime - _AGE_SECONDS
             os.utime(git.folder / name, (earlier, earlier))
-        await git("update-index", "-z", "--stdin", send=zero_ended(names))
+        await git("update-index", "-z", "--stdin", send=join_nul_terminated(names))
     finally:
         attributes.write_bytes(before)
     await git.succeeds("update-index", "-q", "--refresh")  # other converted files looked changed meanwhile
@@ -58,19 +58,19 @@ async def false_changes(git: Git, temporary: Path) -> list[str]:
     hashed = await git("hash-object", "--no-filters", "--stdin-paths", send="".join(f"{name}\n" for name in blobs))
     same = {name for name, blob in zip(blobs, hashed.split(), strict=True) if blob == blobs[name]}
     others = [name for name in blobs if name not in same]
-    await git("checkout-index", f"--prefix={temporary}/", "-z", "--stdin", send=zero_ended(others))
+    await git("checkout-index", f"--prefix={temporary}/", "-z", "--stdin", send=join_nul_terminated(others))
     return [name for name in blobs if name in same or filecmp.cmp(git.folder / name, temporary / name, shallow=False)]
 
 
 async def _converts(git: Git) -> bool:
     """Whether any attribute converts files. Most repositories have none, and are spared reading all their files."""
-    names = [".git/info/attributes", *await git.entries("ls-files", "-z", "--", "*.gitattributes")]
+    names = [".git/info/attributes", *await git.read_entries("ls-files", "-z", "--", "*.gitattributes")]
     paths = (git.folder / name for name in names)
     return any(path.is_file() and _CONVERSION.search(path.read_bytes()) for path in paths)
 
 
 async def _modified(git: Git) -> dict[str, str]:
     """{path: blob in the index} of the regular files that may differ from it in content only."""
-    fields = await git.entries("diff-files", "-z", "--raw", "-0", "--no-abbrev", "--ignore-submodules")
+    fields = await git.read_entries("diff-files", "-z", "--raw", "-0", "--no-abbrev", "--ignore-submodules")
     rows = ((name, *about.removeprefix(":").split()) for about, name in zip(fields[::2], fields[1::2], strict=True))
     return {name: blob for name, old, new, blob, _, status in rows if status == "M" and old == new and old[:3] == "100"}

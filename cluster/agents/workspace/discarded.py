@@ -22,7 +22,7 @@ class Discarded:
     async def note(self, tips: Sequence[str]) -> list[str]:
         """Give the tips that the board names their refs, as far as they can be had. Returns all that have one."""
         for tip in tips:
-            if tip not in self._noted and await self._branches.obtain(tip):
+            if tip not in self._noted and await self._branches.fetch_if_missing(tip):
                 await self._branches.git("update-ref", f"{_REFS}/{tip}", tip)
             self._noted.add(tip)
         return await self._tips() if tips else []
@@ -32,7 +32,7 @@ class Discarded:
         if work == base or not (tips := await self._tips()):
             return []
         kept = [base, *filter(None, [await self._branches.tip(branch)])]
-        return await self._branches.shared_beyond(work, tips, kept)
+        return await self._branches.find_merge_bases_outside(work, tips, kept)
 
     async def _tips(self) -> list[str]:
         return (await self._branches.git("for-each-ref", "--format=%(objectname)", _REFS)).split()

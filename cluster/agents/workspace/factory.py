@@ -18,10 +18,10 @@ from functools import cached_property
 from itertools import count
 from pathlib import Path
 
-from cluster.agents.git.command import MERGER
+from cluster.agents.git.command import MERGER_NAME
 from cluster.agents.home import Home
-from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
-from cluster.agents.names import hold
+from cluster.agents.interfaces import AgentIdentity, RepositoryError, SandboxMode
+from cluster.agents.names import try_lock
 from cluster.agents.workspace.folders import delete
 from cluster.agents.workspace.location import choose_root
 from cluster.agents.workspace.records import Record, Records
@@ -55,7 +55,7 @@ class Workspaces:
         return self._root.resolve() if self._root else choose_root(self.home)
 
     async def open_attempt(
-        self, agent: Identity, task: str, number: int, base: str, earlier: Earlier | None, rules: TaskRules
+        self, agent: AgentIdentity, task: str, number: int, base: str, earlier: Earlier | None, rules: TaskRules
     ) -> GitWorkspace:
         """A workspace in which an agent works on a task."""
         async with self._new(agent, task, number, base) as workspace:
@@ -63,7 +63,7 @@ class Workspaces:
             await workspace.start_attempt(task, earlier, rules)
         return workspace
 
-    async def open_review(self, agent: Identity, task: str, commit: str, rules: TaskRules) -> GitWorkspace:
+    async def open_review(self, agent: AgentIdentity, task: str, commit: str, rules: TaskRules) -> GitWorkspace:
         """A workspace in which an agent reviews a commit. It is never saved."""
         async with self._new(agent, f"review-{task}", 1, commit) as workspace:
             await workspace.create()
@@ -94,7 +94,7 @@ class Workspaces:
         """Delete the workspaces without an agent whose process has ended. Returns why some could not be deleted."""
         left = []
         for record in self.records:
-            if record.agent is None and (lock := hold(self.records.lock_file(record.folder))) is not None:
+            if record.agent is None and (lock := try_lock(self.records.lock_file(record.folder))) is not None:
                 try:
                     await (await self.existing(record)).remove()
                 except RepositoryError as error:
@@ -112,7 +112,9 @@ class Workspaces:
             await delete(*strays)
 
     @asynccontextmanager
-    async def _new(self, agent: Identity | None, name: str, first: int, commit: str) -> AsyncIterator[GitWorkspace]:
+    async def _new(
+        self, agent: AgentIdentity | None, name: str, first: int, commit: str
+    ) -> AsyncIterator[GitWorkspace]:
         """A workspace that the block has to make. If the block fails or is cancelled, nothing is left of it."""
         source = await self._source()
         if agent is None:  # what is checked must be what every clone gets
@@ -123,7 +125,7 @@ class Workspaces:
             folder, lock = self._free_folder(agent, name, first)
         except OSError as error:
             raise RepositoryError(f"no workspace can be made in {self.root}: {error}") from None
-        owner, author = (agent.name, agent.public_name) if agent else (None, MERGER)
+        owner, author = (agent.name, agent.public_name) if agent else (None, MERGER_NAME)
         record = Record(str(folder), str(self.home.git_folder), commit, self.sandbox, owner, author)
         workspace = self._made[folder] = GitWorkspace(self.home, self.clock, source, record, agent)
         workspace.held.callback(self._made.pop, folder, None)
@@ -135,7 +137,7 @@ class Workspaces:
             await workspace.discard()
             raise
 
-    def _free_folder(self, agent: Identity | None, name: str, first: int) -> tuple[Path, int | None]:
+    def _free_folder(self, agent: AgentIdentity | None, name: str, first: int) -> tuple[Path, int | None]:
         """The first unused ``NAME.N``, and its lock if no agent's name reserves it. Unsaved work may occupy some."""
         if self._root:
             self.root.mkdir(parents=True, exist_ok=True)
@@ -148,7 +150,7 @@ class Workspaces:
             if agent:
                 return folder, None
             self.home.folder.mkdir(mode=0o700, exist_ok=True)
-            if (lock := hold(self.records.lock_file(folder))) is not None:
+            if (lock := try_lock(self.records.lock_file(folder))) is not None:
                 return folder, lock
         raise AssertionError
 

@@ -20,10 +20,10 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.change_id import change_id
-from cluster.agents.git.command import Git, GitError, git, signing_as
-from cluster.agents.git.plain_merge import has_own_edits, plain_merge
-from cluster.agents.interfaces import Identity, Refusal, RepositoryError, Saved, Submission
+from cluster.agents.git.change_id import compute_change_id
+from cluster.agents.git.command import Git, GitError, author_variables, git
+from cluster.agents.git.plain_merge import create_plain_merge, has_own_edits
+from cluster.agents.interfaces import AgentIdentity, GateRefusal, RepositoryError, SavedWork, Submission
 from cluster.agents.policy.commits.user_messages import conventional_subjects
 from cluster.agents.policy.inert_text import BREAK, inert
 from cluster.agents.policy.merging.target import start_branches
@@ -42,8 +42,14 @@ COMMITS_MAX = 100
 
 
 async def gate(
-    workspaces: Workspaces, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules, body: str = ""
-) -> Submission | Refusal:
+    workspaces: Workspaces,
+    agent: AgentIdentity,
+    task: str,
+    saved: SavedWork,
+    title: str,
+    rules: TaskRules,
+    body: str = "",
+) -> Submission | GateRefusal:
     """Inspect saved work, and make the submission. A commit that this makes has ``title`` and ``body``.
 
     Raises:
@@ -51,13 +57,13 @@ async def gate(
         RepositoryError: git or the disk failed.
     """
     if saved.problems:
-        return Refusal(gate_rules.notes(saved.problems))
+        return GateRefusal(gate_rules.notes(saved.problems))
     fork = saved.base
     try:
         if saved.head != saved.base:
             fork = await git(workspaces.home.git_folder, "merge-base", saved.base, saved.head)
     except GitError:
-        return Refusal((gate_rules.NO_COMMON_HISTORY,))
+        return GateRefusal((gate_rules.NO_COMMON_HISTORY,))
     installed = await installed_hooks(workspaces.home, saved.base)
     project = Project(rules.check, rules.setup or "", rules.protected or (), hook_files=installed.files)
     inspector = Inspector(workspaces.home, workspaces.clock, fork, project)
@@ -80,27 +86,27 @@ class _Gate:
     hooks_from: str
     author: str
     task: str
-    saved: Saved
+    saved: SavedWork
     title: str
     body: str
     rules: TaskRules
 
-    async def run(self) -> Submission | Refusal:
+    async def run(self) -> Submission | GateRefusal:
         findings = await self.inspector.inspect(self.saved.tree)
         if findings.refusals:
-            return Refusal(findings.refusals)
+            return GateRefusal(findings.refusals)
         try:
             commit = await self._commit()
         except HookRefused as refusal:
-            return Refusal(gate_rules.notes([str(refusal)]))
+            return GateRefusal(gate_rules.notes([str(refusal)]))
         if (tree := await self._tree(commit)) != self.saved.tree:  # a hook has mended files
             findings = await self.inspector.inspect(tree)
             if findings.refusals:
-                return Refusal(findings.refusals)
+                return GateRefusal(findings.refusals)
         await self._git("update-ref", saved_ref(self.task, commit), commit)
         size = await self._git("diff-tree", "-r", "-M", "--shortstat", self.saved.base, commit)
         base = await self._base_of(commit)
-        change = await change_id(Git(self.workspaces.home.git_folder), base, commit)
+        change = await compute_change_id(Git(self.workspaces.home.git_folder), base, commit)
         return Submission(commit, size.strip(), findings.holds, findings.remarks, findings.changes, base, change)
 
     async def _commit(self) -> str:
@@ -121,7 +127,7 @@ class _Gate:
             if keeps_history and is_committed:
                 return saved.head
             words = ("commit-tree", saved.tree, "-p", saved.head if keeps_history else await self._below(own))
-            return await self._git(*words, send=messages[0], **signing_as(self.author))
+            return await self._git(*words, send=messages[0], **author_variables(self.author))
         async with self._clean_workspace() as workspace:
             hooks = Hooks(workspace, self.workspaces.clock, self.installed, self.author, self.rules)
             commit = None
@@ -156,7 +162,7 @@ class _Gate:
             return self.saved.base
         names = {each.id for each in own}
         others = [parent for each in own for parent in each.parents if parent not in names]
-        return await plain_merge(Git(self.workspaces.home.git_folder), [self.saved.base, *others], self.author)
+        return await create_plain_merge(Git(self.workspaces.home.git_folder), [self.saved.base, *others], self.author)
 
     async def _has_snapshot(self) -> bool:
         return bool(

@@ -17,7 +17,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import BinaryIO, NamedTuple
 
-from cluster.agents.git.command import Git, GitError, zero_ended
+from cluster.agents.git.command import Git, GitError, join_nul_terminated
 from cluster.agents.home import Home
 from cluster.agents.policy.submissions import gate_rules
 from cluster.agents.policy.submissions.gate_rules import FileChange, Inspection, Kind, Lines, Project
@@ -161,10 +161,10 @@ class Inspector:
         marked = [each.path for each in changes if each.lines.markers]
         if not marked:
             return changes
-        git = Git(scratch).having(GIT_DIR=str(self._home.git_folder), GIT_WORK_TREE=".", GIT_INDEX_FILE="index")
+        git = Git(scratch).with_variables(GIT_DIR=str(self._home.git_folder), GIT_WORK_TREE=".", GIT_INDEX_FILE="index")
         await git("-c", "core.splitIndex=false", "-c", "core.sparseCheckout=false", "read-tree", tree)
         words = ("check-attr", "--cached", "-z", "--stdin", "conflict-marker-size")
-        fields = await git.entries(*words, send=zero_ended(marked))
+        fields = await git.read_entries(*words, send=join_nul_terminated(marked))
         sizes = {path: int(size) for path, size in zip(fields[::3], fields[2::3], strict=True) if size.isdecimal()}
         return [replace(each, marker_size=sizes.get(each.path) or each.marker_size) for each in changes]
 
@@ -252,7 +252,7 @@ async def ignored_near(home: Home, changes: Sequence[FileChange]) -> list[str]:
     ignored = await _ignored(git, files)
     for folder in folders:
         words = ("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--", f":(literal,icase){folder}/")
-        inside = (folder + path[len(folder) :] for path in await git.entries(*words))  # some disks ignore the case
+        inside = (folder + path[len(folder) :] for path in await git.read_entries(*words))  # some disks ignore the case
         ignored += islice((path for path in inside if os.path.lexists(home.top / path)), 1)
     return ignored
 
@@ -266,5 +266,5 @@ async def _ignored(git: Git, paths: Collection[str]) -> list[str]:
     """Those of the paths that are not tracked, and that a rule ignores."""
     if not (listed := await ignored_among(git, paths)):
         return []
-    tracked = set(await git.entries("ls-files", "-z", "--cached", "--ignored", "--exclude-standard"))
+    tracked = set(await git.read_entries("ls-files", "-z", "--cached", "--ignored", "--exclude-standard"))
     return [path for path in listed if path not in tracked]

@@ -12,13 +12,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from cluster.agents.git.command import Git, signing_as, zero_ended
+from cluster.agents.git.command import Git, author_variables, join_nul_terminated
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.policy.paths import matches
 from cluster.agents.policy.runs import Stop
 from cluster.agents.policy.submissions import gate_rules
-from cluster.agents.process import Output, run
+from cluster.agents.process import OutputFile, run_command
 from cluster.agents.workspace.gate_facts import Commit, Entry, parse_entries
 from cluster.agents.workspace.includes import hook_command
 from cluster.agents.workspace.workspace import GitWorkspace
@@ -49,7 +49,9 @@ async def installed_hooks(home: Home, base: str) -> Installed:
     folder = (top / await git("rev-parse", "--git-path", "hooks")).resolve()
     names = set(_executable(folder))
     if paths := [path for name in NAMES if (path := tracked_path(folder / name))]:
-        names |= {Path(path).name for path in await git.entries("ls-tree", "-z", "--name-only", base, "--", *paths)}
+        names |= {
+            Path(path).name for path in await git.read_entries("ls-tree", "-z", "--name-only", base, "--", *paths)
+        }
     places = (folder, *((folder / name).resolve() for name in names))  # a hook may be a link to a tracked script
     files = gate_rules.hook_files(*filter(None, map(tracked_path, places)))
     return Installed(tuple(name for name in NAMES if name in names), files)
@@ -83,7 +85,7 @@ class Hooks:
         identity: Mapping[str, str] | None = None,
     ) -> None:
         self._workspace, self._clock, self._files, self._rules = workspace, clock, installed.files, rules
-        self._signed = signing_as(author, **{"core.hooksPath": os.devnull}) | dict(identity or {})
+        self._signed = author_variables(author, **{"core.hooksPath": os.devnull}) | dict(identity or {})
         self._folder: Path | None = None
 
     async def present(self) -> list[str]:
@@ -144,7 +146,7 @@ class Hooks:
         except HookRefused as refusal:
             if refusal.timed_out:
                 raise
-            mended = zero_ended(await self._unstaged() - before)
+            mended = join_nul_terminated(await self._unstaged() - before)
             await self._git("update-index", "--add", "--remove", "-z", "--stdin", send=mended)
             await self.ask_about_files()
 
@@ -189,7 +191,7 @@ class Hooks:
             return tree
         index = str(self._workspace.scratch / "index")
         await self._git("read-tree", tree, GIT_INDEX_FILE=index)
-        lines = zero_ended(f"{mode} {blob}\t{path}" for mode, blob, path in files)
+        lines = join_nul_terminated(f"{mode} {blob}\t{path}" for mode, blob, path in files)
         await self._git("update-index", "-z", "--index-info", send=lines, GIT_INDEX_FILE=index)
         return await self._git("write-tree", GIT_INDEX_FILE=index)
 
@@ -208,8 +210,8 @@ class Hooks:
         variables = {name: value for name, value in self._signed.items() if not name.startswith("GIT_CONFIG")}
         variables |= {"GIT_EDITOR": ":", "GIT_INDEX_FILE": ".git/index"}
         command = replace(command, environment={**command.environment, **variables})
-        output = Output(self._workspace.scratch / "hook.log")
-        ended = await run(command, output=output, seconds=HOOK_SECONDS, clock=self._clock)
+        output = OutputFile(self._workspace.scratch / "hook.log")
+        ended = await run_command(command, output=output, seconds=HOOK_SECONDS, clock=self._clock)
         if not ended.succeeded:
             text = f"the repository's {name} hook {ended}:\n{output.tail(_LINES, _CHARS) or '(it printed nothing)'}"
             raise HookRefused(text, timed_out=ended.stop is Stop.TIMEOUT)

@@ -6,7 +6,7 @@ import re
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.credentials import HELD
+from cluster.agents.credentials import CREDENTIALS
 
 _LOGIN_IN_ADDRESS = re.compile(r"(https?://)[^/\s\"]*@")
 _AUTHORIZATION = re.compile(r"(?i)\b(?:authorization|private-token):[^\"\n]*")
@@ -14,9 +14,9 @@ _AUTHORIZATION = re.compile(r"(?i)\b(?:authorization|private-token):[^\"\n]*")
 
 def without_credentials(text: str) -> str:
     """Git settings without logins in http addresses, authorization headers and known tokens, if a forge is in use."""
-    if not HELD.is_guarding:
+    if not CREDENTIALS.is_guarding:
         return text
-    return HELD.removed_from(_AUTHORIZATION.sub("", _LOGIN_IN_ADDRESS.sub(r"\1", text)))
+    return CREDENTIALS.remove_tokens(_AUTHORIZATION.sub("", _LOGIN_IN_ADDRESS.sub(r"\1", text)))
 
 
 def cleaned(settings_file: Path) -> str | None:
@@ -27,7 +27,7 @@ def cleaned(settings_file: Path) -> str | None:
 
 def has_token(file: Path) -> bool:
     """Whether a file contains one of the tokens that this process holds."""
-    return bool(HELD.tokens) and HELD.is_in(_text(file))
+    return bool(CREDENTIALS.tokens) and CREDENTIALS.contains_token(_text(file))
 
 
 def _text(file: Path) -> str:

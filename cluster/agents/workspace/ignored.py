@@ -26,14 +26,14 @@ async def ignored_sources(git: Git) -> tuple[str, ...]:
 
 async def _find(git: Git) -> list[str]:
     found = list[str]()
-    for entry in await git.entries("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"):
+    for entry in await git.read_entries("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"):
         if not is_tool_output(entry.rstrip("/")):
             paths = list(islice(_files_in(git.folder, entry), _FILES_MAX)) if entry.endswith("/") else [entry]
             if len(paths) < _FILES_MAX:
                 found += (path for path in paths if is_source(path) and not is_tool_output(path))
     if not found:
         return []
-    others = await git.entries("ls-files", "-z", "--cached", "--others", "--exclude-standard")
+    others = await git.read_entries("ls-files", "-z", "--cached", "--others", "--exclude-standard")
     return without_compiled(found, others)
 
 

@@ -9,7 +9,7 @@ import shutil
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
-from cluster.agents.git.command import Git, zero_ended
+from cluster.agents.git.command import Git, join_nul_terminated
 from cluster.agents.workspace.folders import copy_into
 from cluster.agents.workspace.location import IN_CHECKOUT
 from cluster.agents.workspace.private import hooks_folder, hooks_in_checkout
@@ -26,7 +26,7 @@ async def copy_hooks(git: Git, source: Source) -> None:
     folder = hooks_folder(source)
     if relative := hooks_in_checkout(source):
         if source.has_checkout:  # husky's folder is ignored, so no checkout has it
-            untracked = await source.git.entries("ls-files", "-z", "--others", "--", f":(literal){relative}")
+            untracked = await source.git.read_entries("ls-files", "-z", "--others", "--", f":(literal){relative}")
             await _copy_as_ignored(git, source, untracked)
         return
     is_shared = not folder.is_relative_to(source.git_folder)
@@ -72,7 +72,7 @@ async def included_among(git: Git, paths: Sequence[str]) -> list[str]:
     if not (git.folder / INCLUDE_FILE).is_file():
         return []
     words = ("--others", "--ignored", f"--exclude-from={INCLUDE_FILE}", "--", f":(exclude){IN_CHECKOUT}")
-    named = await git.entries("ls-files", "-z", *words, *(f":(literal){path}" for path in paths))
+    named = await git.read_entries("ls-files", "-z", *words, *(f":(literal){path}" for path in paths))
     return await ignored_among(git, named)
 
 
@@ -112,5 +112,5 @@ async def ignored_among(git: Git, paths: Collection[str]) -> list[str]:
     if not paths:
         return []
     words = ("check-ignore", "-z", "--stdin", "--no-index")  # with the index, a path in a submodule is an error
-    _, listed = await git.answer(*words, send=zero_ended(f"./{path}" for path in paths))
+    _, listed = await git.run_test(*words, send=join_nul_terminated(f"./{path}" for path in paths))
     return [path.removeprefix("./") for path in listed.split("\0")[:-1]]

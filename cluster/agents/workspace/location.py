@@ -10,7 +10,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.home import Home, cache_folder
+from cluster.agents.home import Home, user_cache_folder
 from cluster.agents.interfaces import RepositoryError
 
 IN_CHECKOUT = ".swoosh"
@@ -21,9 +21,9 @@ TEMPORARY = (Path("/var/tmp"), Path("/tmp"))
 
 def roots() -> list[Path]:
     """The folders that may have workspaces of any repository, the preferred one first."""
-    named = [cache_folder()] if os.environ.get("XDG_CACHE_HOME") else []
+    named = [user_cache_folder()] if os.environ.get("XDG_CACHE_HOME") else []
     temporary = [each / f"swoosh-workspaces-{os.getuid()}" for each in TEMPORARY]
-    return [each.resolve() for each in (*named, Path.home() / "swoosh-workspaces", *temporary, cache_folder())]
+    return [each.resolve() for each in (*named, Path.home() / "swoosh-workspaces", *temporary, user_cache_folder())]
 
 
 def choose_root(home: Home) -> Path:
@@ -37,7 +37,7 @@ def choose_root(home: Home) -> Path:
         with suppress(OSError):
             root.mkdir(mode=0o700, parents=True, exist_ok=True)
             if root.stat().st_uid == os.geteuid():  # in a shared folder, somebody else may have made it
-                folder = root / home.worktrees.name.lstrip(".")
+                folder = root / home.cache_folder.name.lstrip(".")
                 folder.mkdir(mode=0o700, exist_ok=True)
                 return folder
     tried = ", ".join(map(str, dict.fromkeys(outside)))

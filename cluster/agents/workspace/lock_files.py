@@ -53,13 +53,13 @@ async def dependency_changes(git: Git, before: str, after: str, commands: str = 
         blob = await git.resolve(f"{tree}:{path}")
         return await git("cat-file", "-p", blob) if blob else ""
 
-    changed = await git.entries("diff-tree", "-r", "-z", "--name-only", before, after)
+    changed = await git.read_entries("diff-tree", "-r", "-z", "--name-only", before, after)
     manifests = [
         path
         for path in changed
         if matches(MANIFESTS, path) and changes_dependencies(path, await text(before, path), await text(after, path))
     ]
-    paths = set(await git.entries("ls-tree", "-r", "-z", "--name-only", after)) if manifests else set[str]()
+    paths = set(await git.read_entries("ls-tree", "-r", "-z", "--name-only", after)) if manifests else set[str]()
     return DependencyChanges(manifests, locks_of(manifests, paths, commands), changed)
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from cluster.agents.git.command import MERGER
+from cluster.agents.git.command import MERGER_NAME
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate_hooks import HookRefused, Hooks, installed_hooks
 from swoosh.state import TaskRules
@@ -37,7 +37,7 @@ async def accepted_messages(
         await workspace.git("symbolic-ref", "HEAD", f"refs/heads/{branch}")
         for key in ("name", "email"):
             await workspace.git("config", f"user.{key}", identity[f"GIT_COMMITTER_{key.upper()}"])
-        hooks = Hooks(workspace, workspaces.clock, installed, MERGER, rules, identity)
+        hooks = Hooks(workspace, workspaces.clock, installed, MERGER_NAME, rules, identity)
         return [await _first_accepted(hooks, *each) for each in candidates]
     finally:
         await workspace.discard()

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.command import Git, GitError, git, signing_as
+from cluster.agents.git.command import Git, GitError, author_variables, git
 from cluster.agents.home import Home
 from cluster.agents.workspace.folders import delete
 from cluster.agents.workspace.location import IN_CHECKOUT
@@ -42,7 +42,7 @@ class OldWorktree:
         Raises:
             GitError, OSError: it cannot be read, or has work that no commit of this repository can keep.
         """
-        inside = Git(self.folder, variables=signing_as(self.agent))
+        inside = Git(self.folder, variables=author_variables(self.agent))
         head, begun = await inside("rev-parse", "HEAD"), await inside.resolve(_BEGUN)
         if begun is None:
             return []
@@ -75,7 +75,7 @@ _SUBMODULE_WORK = "git status --porcelain; git rev-list --max-count=1 HEAD --not
 
 def old_worktrees(home: Home) -> Iterator[OldWorktree]:
     """All of them. A worktree has a file ``.git``, and a workspace a folder."""
-    for root in (home.worktrees / "agents", home.top / IN_CHECKOUT):
+    for root in (home.cache_folder / "agents", home.top / IN_CHECKOUT):
         for link in sorted(root.glob("*/*/.git")):
             if link.is_file() and not Records(home).has(link.parent.resolve()):
                 yield OldWorktree(home, link.parent)

@@ -21,7 +21,7 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.agents.names import hold
+from cluster.agents.names import try_lock
 from cluster.agents.workspace.folders import copy_tree, delete
 from cluster.runtime.clock import Clock
 from swoosh.hashing import digest_hex
@@ -85,7 +85,7 @@ class Prepared:
     async def turn(self, seconds: float) -> AsyncIterator[bool]:
         """Wait for another run of this setup, but no longer than ``seconds``. Yields whether the wait has ended."""
         deadline = self._clock.monotonic() + seconds
-        while (lock := hold(self._folder.with_suffix(".lock"))) is None and self._clock.monotonic() < deadline:
+        while (lock := try_lock(self._folder.with_suffix(".lock"))) is None and self._clock.monotonic() < deadline:
             await self._clock.sleep(_LOOK_SECONDS)
         try:
             yield lock is not None
@@ -199,7 +199,7 @@ class Prepared:
         results = sorted((each for each in store.iterdir() if not each.suffix), key=os.path.getmtime, reverse=True)
         wanted = {each.name for each in results[:RESULTS_MAX]}
         for key in {each.stem for each in store.iterdir()} - wanted:
-            if (lock := hold(store / f"{key}.lock")) is not None:
+            if (lock := try_lock(store / f"{key}.lock")) is not None:
                 try:
                     await delete(*store.glob(f"{key}*"))
                 finally:

@@ -15,7 +15,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from cluster.agents.git.command import Git
-from cluster.agents.git.settings import Setting, as_file
+from cluster.agents.git.settings import Setting, format_config_file
 from cluster.agents.workspace.attributes import hide_false_changes
 from cluster.agents.workspace.hidden_tokens import without_credentials
 from cluster.agents.workspace.source import Source
@@ -63,7 +63,7 @@ def create(git_folder: Path, source: Source, commit: str) -> None:
     for name, text in files.items():
         (git_folder / name).parent.mkdir(parents=True, exist_ok=True)
         (git_folder / name).write_bytes(os.fsencode(text))
-    (git_folder / "config").write_bytes(as_file(map(_without_credentials, _settings(git_folder, source))))
+    (git_folder / "config").write_bytes(format_config_file(map(_without_credentials, _settings(git_folder, source))))
     for name in _COPIED_FILES:
         if (source.git_folder / name).is_file():
             shutil.copyfile(source.git_folder / name, git_folder / name)

@@ -7,10 +7,10 @@ people have pushed there, attempts begin with their commits, and each submission
 from __future__ import annotations
 
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.change_id import fingerprints
-from cluster.agents.git.command import AGENTS_AT, MERGER, GitError, signing_as
-from cluster.agents.git.merge import PLAIN_MERGE
-from cluster.agents.git.plain_merge import plain_merge
+from cluster.agents.git.change_id import compute_fingerprints
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, GitError, author_variables
+from cluster.agents.git.merge import PLAIN_MERGE_OPTIONS
+from cluster.agents.git.plain_merge import create_plain_merge
 from cluster.agents.policy.commits.delivery_trailer import Trailer, trailer_in
 
 
@@ -18,7 +18,7 @@ async def has_peoples_commits(branches: Branches, tip: str, base: str) -> bool:
     """Whether ``tip`` has commits that ``base`` lacks, and that neither an agent nor a delivery has made."""
     delivered = await _delivered(branches, tip, base)
     rows = await branches.git("rev-list", "--no-commit-header", "--format=%H %ce", tip, f"^{base}", "--")
-    return any(not row.endswith(AGENTS_AT) and row.split()[0] not in delivered for row in rows.splitlines())
+    return any(not row.endswith(AGENT_EMAIL_SUFFIX) and row.split()[0] not in delivered for row in rows.splitlines())
 
 
 async def last_dependency(branches: Branches, task: str, tip: str, base: str) -> str | None:
@@ -34,10 +34,10 @@ async def last_dependency(branches: Branches, task: str, tip: str, base: str) ->
 async def _delivered(branches: Branches, tip: str, base: str) -> dict[str, Trailer]:
     """The commits that are still as a delivery has made them, newest first."""
     words = ("rev-list", "--topo-order", "--min-parents=1", "--max-parents=1", "--no-commit-header", "--encoding=UTF-8")
-    records = await branches.git.entries(*words, "--format=%P %H%n%B%x00", tip, f"^{base}", "--")
+    records = await branches.git.read_entries(*words, "--format=%P %H%n%B%x00", tip, f"^{base}", "--")
     rows = (each.removeprefix("\n").partition("\n") for each in records)
     claimed = [(names.split(), trailer) for names, _, message in rows if (trailer := trailer_in(message))]
-    changes = await fingerprints(branches.git, [(parent, commit) for (parent, commit), _ in claimed])
+    changes = await compute_fingerprints(branches.git, [(parent, commit) for (parent, commit), _ in claimed])
     return {names[1]: each for (names, each), change in zip(claimed, changes, strict=True) if each.fits(change.id)}
 
 
@@ -48,11 +48,13 @@ async def combined(branches: Branches, work: str, pushed: str, delivered: str) -
     """
     if await branches.contains(work, pushed):
         return work
-    git = branches.git.having(**signing_as(MERGER))
-    common = ["-p", delivered] if await branches.obtain(delivered) else []  # neither side need contain it
+    git = branches.git.with_variables(**author_variables(MERGER_NAME))
+    common = ["-p", delivered] if await branches.fetch_if_missing(delivered) else []  # neither side need contain it
     try:
         sides = [await git("commit-tree", f"{x}^{{tree}}", "-p", x, *common, "-m", "Side") for x in (work, pushed)]
-        tree = (await git.answer(*PLAIN_MERGE, "merge-tree", "--write-tree", "--no-messages", *sides))[1].split()[0]
+        tree = (await git.run_test(*PLAIN_MERGE_OPTIONS, "merge-tree", "--write-tree", "--no-messages", *sides))[
+            1
+        ].split()[0]
     except GitError:
         return None
     return await git("commit-tree", tree, "-p", work, "-p", pushed, "-m", "Earlier work, and commits of people")
@@ -62,11 +64,11 @@ async def stacked(branches: Branches, submission: str, pushed: str, base: str, a
     """An ordinary commit on top of ``pushed``, with the files and message of a submission that was made on ``base``."""
     if await branches.contains(submission, pushed):
         return submission
-    fork = await branches.fork(base, submission)
-    parent = await plain_merge(branches.git, [pushed, fork], author)
+    fork = await branches.merge_base(base, submission)
+    parent = await create_plain_merge(branches.git, [pushed, fork], author)
     message = await branches.git("rev-list", "--no-walk", "--no-commit-header", "--format=%B", submission)
     return await branches.git(
-        "commit-tree", f"{submission}^{{tree}}", "-p", parent, send=f"{message}\n", **signing_as(author)
+        "commit-tree", f"{submission}^{{tree}}", "-p", parent, send=f"{message}\n", **author_variables(author)
     )
 
 
@@ -76,5 +78,5 @@ async def unpushed(branches: Branches, work: str, branch: str, pushed: list[str]
     The first of those is the remote's branch. Work of agents that the user has merged locally does not count.
     """
     local = await Branches(branches.repository).tip(branch)
-    shared = await branches.shared_beyond(work, [local], pushed) if local else []
+    shared = await branches.find_merge_bases_outside(work, [local], pushed) if local else []
     return [each for each in shared if await has_peoples_commits(branches, each, pushed[0])]

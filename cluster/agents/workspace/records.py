@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from cluster.agents.home import Home
-from cluster.agents.interfaces import Resumed, SandboxMode
+from cluster.agents.interfaces import ResumedWork, SandboxMode
 from swoosh.hashing import digest_hex
 
 _LIVE, _REMOVING = ".json", ".removing"
@@ -36,7 +36,7 @@ class Start:
     """
 
     task: str
-    resumed: Resumed | None
+    resumed: ResumedWork | None
     tree: str
     set_up: dict[str, tuple[str, str]]
     known: tuple[str, ...]
@@ -46,7 +46,7 @@ class Start:
 
 @dataclass(frozen=True, slots=True)
 class Submitted:
-    """The ``commit`` of a submission, and what was saved for it, as in ``Saved``."""
+    """The ``commit`` of a submission, and what was saved for it, as in ``SavedWork``."""
 
     commit: str
     head: str

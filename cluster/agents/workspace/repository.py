@@ -11,22 +11,22 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.branches import Branches, rework_branch, task_branch, task_patterns
-from cluster.agents.git.command import AGENTS_AT, Git, GitError
-from cluster.agents.git.dependencies import own_start, with_dependencies
-from cluster.agents.git.remote import AccessRefused, ContentRefused, NotPushed, Update
+from cluster.agents.git.branches import Branches, rework_branch, task_branch, task_branch_patterns
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, Git, GitError
+from cluster.agents.git.dependencies import commit_dependencies, find_own_change_base
+from cluster.agents.git.remote import AccessRefused, ContentRefused, NotPushed, RefUpdate
 from cluster.agents.interfaces import (
-    Change,
+    AgentIdentity,
     ForgeHistory,
-    Identity,
+    GateRefusal,
     MergeMissing,
-    Refusal,
-    RemoteAway,
+    RemoteUnavailable,
     RepositoryError,
-    Saved,
+    SavedWork,
     Submission,
+    SubmissionDiff,
 )
-from cluster.agents.names import hold_name
+from cluster.agents.names import try_lock_name
 from cluster.agents.policy.merging.target import lacks_merge, start_branches
 from cluster.agents.policy.submissions.pushes import ALL_PATHS, Scan
 from cluster.agents.policy.text import SHORT, one_line
@@ -62,7 +62,7 @@ class GitRepository:
 
     async def open(
         self,
-        agent: Identity,
+        agent: AgentIdentity,
         task: str,
         number: int,
         rules: TaskRules,
@@ -72,9 +72,9 @@ class GitRepository:
     ) -> GitWorkspace:
         """A workspace for an attempt, with the earlier work on the task."""
         await self._save_other_workspaces(task)
-        tips = await self._branches.tips(*start_branches(rules), *task_patterns(task))
+        tips = await self._branches.tips(*start_branches(rules), *task_branch_patterns(task))
         base = await self._base_among(tips, rules)
-        own, kept = task_branch(task), task_patterns(task)[1].removesuffix("*")
+        own, kept = task_branch(task), task_branch_patterns(task)[1].removesuffix("*")
         work = {name: commit for name, commit in tips.items() if name == own or name.startswith(kept)}
         work = await self._with_unpushed(
             task, work, rework_branch(task) if history and history.delivered else own, base
@@ -87,35 +87,37 @@ class GitRepository:
                 if not await self._branches.contains(base, merge):
                     raise MergeMissing(lacks_merge(rules, other, merge))
             if history.dependencies:
-                base = await with_dependencies(self._branches, base, history.dependencies)
+                base = await commit_dependencies(self._branches, base, history.dependencies)
             earlier = await choose_for_forge(self._branches, task, work, base, discarded, history, rules.base)
         return await self._workspaces.open_attempt(agent, task, number, base, earlier, rules)
 
-    async def open_review(self, agent: Identity, task: str, commit: str | None, rules: TaskRules) -> GitWorkspace:
+    async def open_review(self, agent: AgentIdentity, task: str, commit: str | None, rules: TaskRules) -> GitWorkspace:
         """A workspace with the files of ``commit``, or else of the target."""
         if commit:
-            await self._get(commit, *task_patterns(task))
+            await self._get(commit, *task_branch_patterns(task))
         return await self._workspaces.open_review(agent, task, commit or await self.base(rules), rules)
 
-    async def adopt(self, revision: str, rules: TaskRules) -> Saved:
+    async def adopt(self, revision: str, rules: TaskRules) -> SavedWork:
         """A commit of the user's repository, as if it had been saved from a workspace."""
         commit = await self._git.resolve(f"{revision}^{{commit}}")
         if commit is None:
             raise RepositoryError(f"the repository has no commit {one_line(revision)}; commit your work, and name that")
-        base = await self._branches.fork(await self.base(rules), commit)
+        base = await self._branches.merge_base(await self.base(rules), commit)
         await self._git("update-ref", f"refs/swoosh/adopted/{commit}", commit)
-        return Saved(base, commit, commit, await self._git("rev-parse", f"{commit}^{{tree}}"), changed=commit != base)
+        return SavedWork(
+            base, commit, commit, await self._git("rev-parse", f"{commit}^{{tree}}"), changed=commit != base
+        )
 
     async def gate(
         self,
-        agent: Identity,
+        agent: AgentIdentity,
         task: str,
-        saved: Saved,
+        saved: SavedWork,
         title: str,
         rules: TaskRules,
         pushed: str | None = None,
         body: str = "",
-    ) -> Submission | Refusal:
+    ) -> Submission | GateRefusal:
         """Inspect saved work, and make the submission.
 
         Discarded and unpushed work is looked for first: if the gate made one commit of it all, no merger could
@@ -126,15 +128,15 @@ class GitRepository:
                 f"the work contains commit {back[0][:SHORT]}, which was discarded from the target; "
                 "do the task on the target as it is now, and do not merge or check out older branches"
             )
-            return Refusal((reason,))
+            return GateRefusal((reason,))
         if rules.delivery and (private := await self._unpushed(saved, rules, pushed)):
             reason = (
                 f"the work contains commit {private[0][:SHORT]} of the user's own {rules.base}, which is not pushed; "
                 "do the task on the commit that was checked out, and do not merge or check out other branches"
             )
-            return Refusal((reason,))
+            return GateRefusal((reason,))
         result = await gate(self._workspaces, agent, task, saved, title, rules, body)
-        if pushed is None or isinstance(result, Refusal):
+        if pushed is None or isinstance(result, GateRefusal):
             return result
         commit = await stacked(self._branches, result.commit, pushed, saved.base, agent.public_name)
         await self._git("update-ref", saved_ref(task, commit), commit)
@@ -143,7 +145,7 @@ class GitRepository:
     async def publish(
         self,
         task: str,
-        saved: Saved,
+        saved: SavedWork,
         submission: Submission | None,
         *,
         owner: bool,
@@ -161,20 +163,20 @@ class GitRepository:
             if owner:
                 branch = await self._keep(task, work, scan, rework=rework, is_submission=submission is not None)
             else:
-                branch = await self._branches.keep_separately(task, commit, scan)
+                branch = await self._branches.publish_on_kept_branch(task, commit, scan)
         except NotPushed as error:
             if not (submission and isinstance(error, ContentRefused)):  # its agent goes on, in the same workspace
                 await (here.keep(work) if owner else here.keep_separately(commit))
                 await note_published()
             if isinstance(error, AccessRefused):  # that may have come before the scan, whose findings matter more
-                await self._branches.shared.check([Update(f"refs/heads/{task_branch(task)}", commit)], scan)
+                await self._branches.shared.scan_updates([RefUpdate(f"refs/heads/{task_branch(task)}", commit)], scan)
             raise
         await note_published()
         return branch
 
     async def push(self, task: str, commit: str, scan: Scan, *, rework: bool) -> str | None:
         """Put a submission that has waited for its push on the task's branch."""
-        if not (self._home.remote and await self._branches.has(commit)):
+        if not (self._home.remote and await self._branches.has_commit(commit)):
             return None
         work, _ = await UnpushedWork(self._branches, task).read()
         work = work if work and work.commit == commit else OwnersWork(commit, commit)
@@ -186,7 +188,7 @@ class GitRepository:
         return legible(f"{platform.node()}:{self._home.top}")
 
     async def _keep(self, task: str, work: OwnersWork, scan: Scan, *, rework: bool, is_submission: bool) -> str:
-        branch = await self._branches.keep(task, work.commit, scan, snapshot=work.snapshot, rework=rework)
+        branch = await self._branches.publish_task_work(task, work.commit, scan, snapshot=work.snapshot, rework=rework)
         if self._home.remote:
             await UnpushedWork(self._branches, task).note_pushed(work)
         if is_submission:
@@ -196,7 +198,7 @@ class GitRepository:
     async def _keep_stray(self, task: str, commit: str, scan: Scan) -> str | None:
         """The branch with a stray commit; None if it stays on this machine. It must not hold up the other work."""
         try:
-            return await self._branches.keep_separately(task, commit, scan)
+            return await self._branches.publish_on_kept_branch(task, commit, scan)
         except NotPushed:
             await UnpushedWork(self._branches, task).keep_separately(commit)
             return None
@@ -216,17 +218,23 @@ class GitRepository:
             is_newest = await choose_earlier(self._branches, task, as_other, base) is not None
         return work | others | ({own: left.commit} if is_newest else as_other)
 
-    async def change(self, commit: str, branch: str, rules: TaskRules) -> Change:
+    async def change(self, commit: str, branch: str, rules: TaskRules) -> SubmissionDiff:
         """What a submission changes."""
         await self._get(commit, *filter(None, [branch]))
         tip = await self.base(rules)
-        since = await own_start(self._branches, rules, tip, commit) or await self._branches.fork(tip, commit)
-        files = await self._git.entries("diff-tree", "-r", "-z", "--name-only", "--no-renames", since, commit)
+        since = await find_own_change_base(self._branches, rules, tip, commit) or await self._branches.merge_base(
+            tip, commit
+        )
+        files = await self._git.read_entries("diff-tree", "-r", "-z", "--name-only", "--no-renames", since, commit)
         addresses = (await self._git("log", "--format=%ae%n%ce", f"{since}..{commit}", "--")).split("\n")
-        authors = sorted({each.removesuffix(AGENTS_AT) for each in addresses if each.endswith(AGENTS_AT)})
-        return Change(since, tuple(map(legible, files)), await self._diff(since, commit), tuple(map(legible, authors)))
+        authors = sorted(
+            {each.removesuffix(AGENT_EMAIL_SUFFIX) for each in addresses if each.endswith(AGENT_EMAIL_SUFFIX)}
+        )
+        return SubmissionDiff(
+            since, tuple(map(legible, files)), await self._diff(since, commit), tuple(map(legible, authors))
+        )
 
-    async def recover(self, agents: Sequence[Identity]) -> list[str]:
+    async def recover(self, agents: Sequence[AgentIdentity]) -> list[str]:
         """Save, publish and delete the workspaces that these agents, and any that no longer run, have left behind."""
         left, own = await self._workspaces.remove_abandoned(), {agent.name for agent in agents}
         for found in self._agents_workspaces():
@@ -254,7 +262,7 @@ class GitRepository:
             raise RepositoryError(f"{self._home.top} has no commit yet; make one with `git commit --allow-empty`")
         return commit
 
-    async def _unpushed(self, saved: Saved, rules: TaskRules, pushed: str | None) -> list[str]:
+    async def _unpushed(self, saved: SavedWork, rules: TaskRules, pushed: str | None) -> list[str]:
         """The user's unpushed commits in the work, unless they are the work: a person may hand in their own commit."""
         if saved.head == saved.base:
             return []
@@ -289,7 +297,7 @@ class GitRepository:
     async def _delete_superseded(self, task: str, snapshot: str, spared: str) -> None:
         """Delete the kept branches that a submitted snapshot contains. Its own ref keeps their commits."""
         with suppress(GitError):  # the remote may allow nobody to delete branches
-            for branch, commit in (await self._branches.tips(task_patterns(task)[1])).items():
+            for branch, commit in (await self._branches.tips(task_branch_patterns(task)[1])).items():
                 if branch != spared and await self._branches.contains(snapshot, commit):
                     await self._branches.move(branch, "", commit)
 
@@ -301,7 +309,7 @@ class GitRepository:
     @contextmanager
     def _reserved(self, agent: str | None, own: set[str]) -> Iterator[bool]:
         """Whether no program of this agent can be running. If so, none starts during the block."""
-        lock = None if agent is None or agent in own else hold_name(self._home.folder / "agents", agent)
+        lock = None if agent is None or agent in own else try_lock_name(self._home.folder / "agents", agent)
         try:
             yield agent in own or lock is not None
         finally:
@@ -323,7 +331,7 @@ class GitRepository:
             if found.task == task:
                 try:
                     await self._rescue(found)
-                except RemoteAway:
+                except RemoteUnavailable:
                     raise
                 except (RepositoryError, OSError):
                     continue

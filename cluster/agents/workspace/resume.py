@@ -14,17 +14,23 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from cluster.agents.git.branches import Branches, rework_branch, task_branch
-from cluster.agents.git.command import AGENTS_AT, MERGER, Git
-from cluster.agents.git.dependencies import start_of
-from cluster.agents.git.merge import OURS, THEIRS, Unmerged, merge_into_checkout
-from cluster.agents.interfaces import ForgeHistory, Resumed
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, Git
+from cluster.agents.git.dependencies import find_dependencies_commit
+from cluster.agents.git.merge import OURS, THEIRS, UnmergedFiles, merge_into_checkout
+from cluster.agents.interfaces import ForgeHistory, ResumedWork
 from cluster.agents.policy.submissions.gate_rules import OTHER_VERSION
 from cluster.agents.workspace.private import NO_HOOKS
 from cluster.agents.workspace.pull_request_branch import combined, has_peoples_commits, last_dependency, unpushed
 from cluster.agents.workspace.snapshot import GITLINK, TRAILER, ignored_by
 from swoosh.text import legible
 
-_MERGERS_COMMITS = ("rev-list", "--merges", "--basic-regexp", f"--committer=<{MERGER}{AGENTS_AT}>", "--max-count=1")
+_MERGERS_COMMITS = (
+    "rev-list",
+    "--merges",
+    "--basic-regexp",
+    f"--committer=<{MERGER_NAME}{AGENT_EMAIL_SUFFIX}>",
+    "--max-count=1",
+)
 _MARKER = "^>{3,} [0-9a-f]{40}"
 """The last line of a conflict, after a merge of a commit that was named in full. An attribute may set its length."""
 
@@ -34,7 +40,7 @@ class Earlier:
     """The commit from which to resume a task, and the branches with work that it does not contain.
 
     ``lost`` are commits of the target on which that work began, and which the target no longer has. ``pushed`` is as in
-    ``Resumed``. With ``since``, the work is only the difference to that commit, which has the task's dependencies.
+    ``ResumedWork``. With ``since``, the work is only the difference to that commit, which has the task's dependencies.
     """
 
     commit: str
@@ -59,7 +65,7 @@ async def choose_earlier(
     ``bases`` are commits on which the work may have begun.
     """
     git, targets = branches.git, (base, *discarded)
-    tips = await branches.outside(tips, targets)
+    tips = await branches.find_unmerged_tips(tips, targets)
     newest = tips.get(task_branch(task))
     if newest is None:
         tips = {name: commit for name, commit in tips.items() if not await _is_merged_since(git, task, commit, targets)}
@@ -70,7 +76,9 @@ async def choose_earlier(
     for commit in tips.values():
         if commit != newest and await branches.contains(commit, newest):
             newest = commit
-    others = await branches.outside({name: commit for name, commit in tips.items() if commit != newest}, [newest])
+    others = await branches.find_unmerged_tips(
+        {name: commit for name, commit in tips.items() if commit != newest}, [newest]
+    )
     known = (await git("rev-list", "--no-walk", "--ignore-missing", *bases, "--")).split() if bases else []
     former = [each for each in known if not await branches.contains(each, newest)]  # the user may have tried the work
     return Earlier(newest, tuple(others), await _lost(branches, newest, base, [*discarded, *former]))
@@ -95,20 +103,22 @@ async def choose_for_forge(
         pushed = head if head and await has_peoples_commits(branches, head, base) else None
         if rework and (both := await combined(branches, rework, pushed, history.delivered) if pushed else rework):
             work[own] = both
-        elif head is None and await branches.obtain(history.delivered):  # the branch was deleted with its request
+        elif head is None and await branches.fetch_if_missing(
+            history.delivered
+        ):  # the branch was deleted with its request
             work[own] = history.delivered
     earlier = await choose_earlier(branches, task, work, base, discarded)
     if earlier is None:
         return None
     below = await _below_snapshots(branches.git, earlier.commit)
     began = await _below_snapshots(branches.git, rework) if rework and earlier.commit == both else below
-    since = await start_of(branches, began, base)
+    since = await find_dependencies_commit(branches, began, base)
     if since is None and earlier.commit in (head, history.delivered):
         since = await last_dependency(branches, task, earlier.commit, base)
     if since:
         return replace(earlier, lost=(since,), pushed=pushed, since=since)
-    bases = [each for each in history.bases if await branches.has(each)]
-    lost = await branches.shared_beyond(below, bases, [base])
+    bases = [each for each in history.bases if await branches.has_commit(each)]
+    lost = await branches.find_merge_bases_outside(below, bases, [base])
     lost += await unpushed(branches, below, base_branch, [base, *filter(None, [pushed])])
     return replace(earlier, lost=tuple(dict.fromkeys([*earlier.lost, *lost])), pushed=pushed)
 
@@ -125,7 +135,7 @@ async def _lost(branches: Branches, work: str, base: str, discarded: Sequence[st
     git = branches.git
     work = await _below_snapshots(git, work)
     merged = (await git(*_MERGERS_COMMITS, "--grep=^Task: ", work, f"^{base}", "--")).split()
-    return tuple(await branches.shared_beyond(work, [*discarded, *merged], [base]))
+    return tuple(await branches.find_merge_bases_outside(work, [*discarded, *merged], [base]))
 
 
 async def _below_snapshots(git: Git, work: str) -> str:
@@ -146,7 +156,7 @@ async def _to_merge(git: Git, earlier: Earlier) -> str:
     return work if below == work else await git("commit-tree", f"{work}^{{tree}}", "-p", below, "-m", "Earlier work")
 
 
-async def _apply(git: Git, work: str, lost: Sequence[str]) -> Unmerged:
+async def _apply(git: Git, work: str, lost: Sequence[str]) -> UnmergedFiles:
     """Merge the changes of the earlier work, and not those of the ``lost`` commits below it.
 
     For that, HEAD is for a moment a commit with the same files that has the lost commits as parents.
@@ -163,13 +173,15 @@ async def _apply(git: Git, work: str, lost: Sequence[str]) -> Unmerged:
     return unmerged
 
 
-async def resume(git: Git, earlier: Earlier) -> Resumed:
+async def resume(git: Git, earlier: Earlier) -> ResumedWork:
     """Merge earlier work into the files and the index of a fresh checkout."""
     work = await _to_merge(git, earlier)
     unmerged = await _apply(git, work, earlier.lost)
     for name in ("SQUASH_MSG", "MERGE_MSG"):  # git would propose the messages of the snapshots for the next commit
         (git.folder / ".git" / name).unlink(missing_ok=True)
-    marked = await git.entries("diff", "-z", "--name-only", "--no-textconv", "--text", f"-G{_MARKER}", "HEAD", "--")
+    marked = await git.read_entries(
+        "diff", "-z", "--name-only", "--no-textconv", "--text", f"-G{_MARKER}", "HEAD", "--"
+    )
     for name, stages in list(unmerged.items()):
         original, _, side = name.rpartition("~")
         if side in ("HEAD", work) and os.path.lexists(git.folder / name):
@@ -181,10 +193,10 @@ async def resume(git: Git, earlier: Earlier) -> Resumed:
             and all(each.mode != GITLINK for each in stages.values())
         ):
             await _write_both_versions(git, name)
-    beside = await git.entries("ls-files", "-z", "--cached", "--others", "--exclude-standard", f"*{OTHER_VERSION}")
+    beside = await git.read_entries("ls-files", "-z", "--cached", "--others", "--exclude-standard", f"*{OTHER_VERSION}")
     conflicts = sorted({*marked, *unmerged, *beside})
     ignored = tuple(map(legible, await ignored_by(git, earlier.commit)))
-    return Resumed(earlier.commit, tuple(map(legible, conflicts)), earlier.others, earlier.pushed, ignored)
+    return ResumedWork(earlier.commit, tuple(map(legible, conflicts)), earlier.others, earlier.pushed, ignored)
 
 
 async def _rename_to_other_version(git: Git, name: str, original: str) -> None:

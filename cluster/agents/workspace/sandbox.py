@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from pathlib import Path
 
-from cluster.agents.credentials import HELD
+from cluster.agents.credentials import CREDENTIALS
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
-from cluster.agents.home import OUTSIDE_KEYS, Home, Membership, config_folder, known_folders
+from cluster.agents.home import OUTSIDE_KEYS, Home, Membership, config_folder, list_registered_folders
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS
 from cluster.agents.policy.text import tail
@@ -192,7 +192,7 @@ class Sandbox:
 
     def _settings_without_credentials(self) -> Iterator[tuple[Path, Path]]:
         """While a forge is in use, each file of git settings that has credentials, and a copy without them."""
-        if self.downloads or not HELD.is_guarding:
+        if self.downloads or not CREDENTIALS.is_guarding:
             return
         files = [each.file for each in self.source.settings if each.file]
         files += [file for pattern in _SUBMODULE_SETTINGS for file in self.source.git_folder.glob(pattern)]
@@ -202,9 +202,9 @@ class Sandbox:
 
     def _keys(self) -> Iterator[Path]:
         """Every place at which SWOOSH knows of keys."""
-        folders = [self.home.folder, *known_folders()]
+        folders = [self.home.folder, *list_registered_folders()]
         yield from (*folders, config_folder())
-        for file in (*config_folder().glob("*.toml"), *(folder / self.home.file.name for folder in folders)):
+        for file in (*config_folder().glob("*.toml"), *(folder / self.home.cluster_file.name for folder in folders)):
             with suppress(OSError, ValueError):
                 if (key := Membership.read(file).key) and not _is_below(Path(key), [*folders, config_folder()]):
                     yield from _keys_at(Path(key))
@@ -268,13 +268,13 @@ def _browser_profiles() -> Iterator[Path]:
 
 def _credentials() -> Iterator[Path]:
     """Where SSH, git and the forges' tools keep credentials, and the sockets of the user's key rings."""
-    yield from (*HELD.files, *_forge_logins(), *_git_logins(), *_named_by(_CREDENTIAL_VARIABLES))
+    yield from (*CREDENTIALS.files, *_forge_logins(), *_git_logins(), *_named_by(_CREDENTIAL_VARIABLES))
 
 
 def _forge_tokens() -> Iterator[Path]:
     """Where the token of a forge that is in use may be. Other files of git stay, since builds may need their logins."""
-    yield from HELD.files
-    if HELD.is_guarding:
+    yield from CREDENTIALS.files
+    if CREDENTIALS.is_guarding:
         yield from (*_forge_logins(), *filter(hidden_tokens.has_token, _git_logins()))
 
 

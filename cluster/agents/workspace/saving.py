@@ -12,7 +12,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from cluster.agents.git.command import Git
-from cluster.agents.interfaces import Saved
+from cluster.agents.interfaces import SavedWork
 from cluster.agents.policy.text import SHORT, listed, one_line
 from cluster.agents.workspace import private
 from cluster.agents.workspace.ignored import ignored_sources
@@ -41,7 +41,7 @@ class Saver:
     record: Record
     start: Start
 
-    async def save(self) -> Saved:
+    async def save(self) -> SavedWork:
         """See ``Workspace.save``.
 
         Raises:
@@ -51,7 +51,9 @@ class Saver:
         if folder.is_symlink() or not folder.is_dir() or not any(folder.iterdir()):
             return replace(self._unchanged(), problems=(DELETED,))
         self.record.scratch.mkdir(mode=0o700, exist_ok=True)
-        git = self.git.having(GIT_DIR=str(folder / ".git"), GIT_WORK_TREE=str(folder))  # whatever its settings say
+        git = self.git.with_variables(
+            GIT_DIR=str(folder / ".git"), GIT_WORK_TREE=str(folder)
+        )  # whatever its settings say
         if self.record.git_folder != str(self.source.git_folder):  # the user's repository has moved
             git = _borrowing(git, self.source.git_folder / "objects")
         if await git.resolve(f"{self.record.base}^{{commit}}"):
@@ -59,14 +61,14 @@ class Saver:
         with TemporaryDirectory(prefix="git-", dir=self.record.scratch) as spare:
             # Without refs: any that is newer than the attempt, such as another task's, would pass for the agent's.
             private.create(Path(spare), replace(self.source, refs={}, symbolic_refs={}), self.record.base)
-            saved = await self._save(git.having(GIT_DIR=spare))
+            saved = await self._save(git.with_variables(GIT_DIR=spare))
         return replace(saved, problems=(DAMAGED, *saved.problems))
 
-    def _unchanged(self) -> Saved:
+    def _unchanged(self) -> SavedWork:
         base, resumed = self.record.base, self.start.resumed
-        return Saved(base, base, resumed.commit if resumed else base, self.start.tree, changed=False)
+        return SavedWork(base, base, resumed.commit if resumed else base, self.start.tree, changed=False)
 
-    async def _save(self, git: Git) -> Saved:
+    async def _save(self, git: Git) -> SavedWork:
         record, start = self.record, self.start
         ignored = sorted(set(await ignored_sources(git)) - set(start.ignored))
         saved = await self._snapshot(git, sorted({*ignored, *(start.resumed.ignored if start.resumed else ())}))
@@ -87,7 +89,7 @@ class Saver:
             )
         return replace(saved, strays=tuple(strays), problems=tuple(problems), ignored=tuple(ignored))
 
-    async def _snapshot(self, git: Git, ignored: Sequence[str]) -> Saved:
+    async def _snapshot(self, git: Git, ignored: Sequence[str]) -> SavedWork:
         base, start = self.record.base, self.start
         head = await git.resolve("HEAD^{commit}") or base
         tree = await files_as_tree(git, self.record.scratch, base, start.set_up)
@@ -100,16 +102,16 @@ class Saver:
             return self._unchanged()
         submitted = self.record.submitted
         if submitted and (submitted.head, submitted.tree) == (head, tree):
-            return Saved(base, head, submitted.snapshot, tree, changed=True)
+            return SavedWork(base, head, submitted.snapshot, tree, changed=True)
         earlier = [each.commit for each in (start.resumed, submitted) if each]
-        is_merging = (await git.own_folder() / "MERGE_HEAD").exists()
+        is_merging = (await git.find_git_folder() / "MERGE_HEAD").exists()
         parents = [head, *filter(None, [await git.resolve("MERGE_HEAD") if is_merging else None]), *earlier]
         if is_committed and len(parents) == 1 and not ignored:
-            return Saved(base, head, head, tree, changed=True)
+            return SavedWork(base, head, head, tree, changed=True)
         snapshot = await commit_snapshot(git, start.task, tree, parents, start.seconds, ignored)
-        return Saved(base, head, snapshot, tree, changed=True)
+        return SavedWork(base, head, snapshot, tree, changed=True)
 
-    async def _submodule_problems(self, git: Git, saved: Saved) -> list[str]:
+    async def _submodule_problems(self, git: Git, saved: SavedWork) -> list[str]:
         """Uncommitted edits in a submodule count only if nothing else was done, because builds make some."""
         record, start = self.record, self.start
         found = await save_submodules(git, self.source, record.base, start.task, record.scratch, start.seconds)
@@ -130,6 +132,6 @@ def _borrowing(git: Git, objects: Path) -> Git:
 
 
 async def _unfinished(git: Git) -> list[str]:
-    state = await git.own_folder()
+    state = await git.find_git_folder()
     begun = dict.fromkeys(what for name, what in _UNFINISHED.items() if (state / name).exists())
     return [f"a {what} is unfinished; end it before you finish, as `git status` says" for what in begun]

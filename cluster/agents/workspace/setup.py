@@ -9,11 +9,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.agents.git.command import Git, inherited
+from cluster.agents.git.command import Git, inherited_environment
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.ecosystems.setups import Interruption, KnownSetup, interruption
 from cluster.agents.policy.runs import Exit, Stop
-from cluster.agents.process import Output
+from cluster.agents.process import OutputFile
 from cluster.agents.workspace.folders import delete
 from cluster.agents.workspace.includes import exclude_patterns
 from cluster.agents.workspace.prepared import Prepared
@@ -47,7 +47,7 @@ class Installation:
     git: Git
     root: Path
     clock: Clock
-    output: Output
+    output: OutputFile
     run: Callable[[], Awaitable[Exit]]
 
     async def install(self, seconds: float, *, is_untouched: bool) -> Exit:
@@ -57,11 +57,11 @@ class Installation:
             GitError, OSError: the workspace cannot be read or written.
         """
         folder = self.record.folder
-        exclude_patterns(folder, self.setup.generated(await self.git.entries("ls-files", "-z")))
+        exclude_patterns(folder, self.setup.generated(await self.git.read_entries("ls-files", "-z")))
         is_installed = any(os.path.lexists(folder / name) for name in self.setup.folders)  # included, or a cache
         if is_installed or not (is_untouched and self.setup.can_be_kept):
             return await self._run(may_delete=not is_installed)
-        paths = await self.git.entries("ls-files", "-z", "--cached", "--others")
+        paths = await self.git.read_entries("ls-files", "-z", "--cached", "--others")
         inputs = {name: _content(folder / name) for name in self.setup.inputs(paths)}
         anchor = self.root if folder.is_relative_to(self.root) else folder.parent.parent
         prepared = Prepared(self.root, await self._key(anchor, paths, inputs), folder, anchor, self.clock)
@@ -108,7 +108,9 @@ class Installation:
             {name: _versions(record.folder / name) for name in self.setup.outlines(paths)},
             await files_as_tree(self.git, record.scratch, record.base) if builds else None,
             [_program(name) for name in self.setup.programs],
-            sorted((name, value) for name, value in inherited().items() if name.upper().startswith(prefixes)),
+            sorted(
+                (name, value) for name, value in inherited_environment().items() if name.upper().startswith(prefixes)
+            ),
             [_content(Path.home() / name) for name in settings] + [_content(record.folder / _VERSION_MANAGERS[0])],
         )
         return digest_hex("prepared", ascii(parts).encode())[:32]

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.command import Git, GitError, zero_ended
+from cluster.agents.git.command import Git, GitError, join_nul_terminated
 from cluster.agents.policy.text import one_line
 from cluster.agents.workspace.attributes import false_changes
 from cluster.agents.workspace.folders import make_accessible
@@ -36,7 +36,7 @@ class Entry:
 
 async def read_index(git: Git) -> list[Entry]:
     """All entries of the index. A file with conflicts has several."""
-    lines = (line.partition("\t") for line in await git.entries("ls-files", "-z", "-v", "--stage"))
+    lines = (line.partition("\t") for line in await git.read_entries("ls-files", "-z", "-v", "--stage"))
     return [Entry(tag, mode, held, path) for about, _, path in lines for tag, mode, held, _ in [about.split()]]
 
 
@@ -45,7 +45,7 @@ async def submodule_names(git: Git) -> dict[str, str]:
     if not (git.folder / ".gitmodules").is_file():
         return {}
     try:
-        listed = await git.entries("config", "-z", "--file=.gitmodules", "--get-regexp", r"^submodule\..*\.path$")
+        listed = await git.read_entries("config", "-z", "--file=.gitmodules", "--get-regexp", r"^submodule\..*\.path$")
     except GitError:  # it lists none, or has conflict markers
         return {}
     pairs = (line.partition("\n") for line in listed)
@@ -89,7 +89,7 @@ async def ignored_by(git: Git, snapshot: str) -> tuple[str, ...]:
 
 async def differences(git: Git, before: str, after: str) -> dict[str, tuple[str, str]]:
     """{path: (entry before, entry after)} for the files in which two trees differ, as ``Start.set_up`` has them."""
-    fields = await git.entries("diff-tree", "-r", "-z", "--no-renames", before, after)
+    fields = await git.read_entries("diff-tree", "-r", "-z", "--no-renames", before, after)
     rows = ((path, *about.removeprefix(":").split()) for about, path in zip(fields[::2], fields[1::2], strict=True))
     return {path: (f"{old_mode} {old}", f"{new_mode} {new}") for path, old_mode, new_mode, old, new, _ in rows}
 
@@ -108,8 +108,8 @@ async def _write_tree(git: Git, scratch: Path, base: str, set_up: Mapping[str, t
 
 async def _copy_index(git: Git, copy: Path, base: str) -> tuple[Git, list[Entry]]:
     """Git with a copy of the index, and its entries. In place of a missing or damaged index, it has the last commit."""
-    index = await git.own_folder() / "index"
-    staging = git.having(GIT_INDEX_FILE=str(copy))
+    index = await git.find_git_folder() / "index"
+    staging = git.with_variables(GIT_INDEX_FILE=str(copy))
     if index.is_file() and not index.is_symlink():
         shutil.copy2(index, copy)  # by its time git knows which files may have changed within the same second
         with suppress(GitError):
@@ -134,16 +134,16 @@ async def _open_nested_repositories(git: Git, entries: Sequence[Entry], base: st
     """
     linked = {each.path for each in entries if each.mode == GITLINK}
     if linked := linked - set(await submodule_names(git)):
-        listed = await git.entries("--literal-pathspecs", "ls-tree", "-z", base, "--", *sorted(linked))
+        listed = await git.read_entries("--literal-pathspecs", "ls-tree", "-z", base, "--", *sorted(linked))
         linked -= {line.partition("\t")[2] for line in listed if line.startswith(GITLINK)}
         await _update(git, "--force-remove", sorted(linked))
     opened = set[str]()
     while True:  # a repository inside a nested one shows only once that is open
-        untracked = await git.entries("ls-files", "-z", "--others", "--exclude-standard")
+        untracked = await git.read_entries("ls-files", "-z", "--others", "--exclude-standard")
         nested = {name for name in untracked if name.endswith("/")} - opened
         if not nested:
             return
-        lines = zero_ended(f"100644 {base}\t{name}.swoosh-placeholder" for name in sorted(nested))
+        lines = join_nul_terminated(f"100644 {base}\t{name}.swoosh-placeholder" for name in sorted(nested))
         await git("update-index", "-z", "--index-info", send=lines)
         opened |= nested
 
@@ -155,9 +155,9 @@ async def _undo_setup(git: Git, set_up: Mapping[str, tuple[str, str]]) -> None:
         for path, (before, after) in set_up.items()
         if now.get(path) == after or (path not in now and after.startswith(_MISSING))
     ]
-    await git("update-index", "-z", "--index-info", send=zero_ended(lines))
+    await git("update-index", "-z", "--index-info", send=join_nul_terminated(lines))
 
 
 async def _update(git: Git, option: str, paths: Sequence[str]) -> None:
     if paths:
-        await git("update-index", option, "-z", "--stdin", send=zero_ended(paths))
+        await git("update-index", option, "-z", "--stdin", send=join_nul_terminated(paths))

@@ -106,7 +106,7 @@ class Source:
 def _git_in(top: Path, git_folder: Path) -> Git:
     """The git folder of a submodule may name a checkout that no longer exists, and git would fail to enter it."""
     is_module = top == git_folder and "modules" in git_folder.parts
-    return Git(top).having(GIT_DIR=".", GIT_WORK_TREE=".") if is_module else Git(top)
+    return Git(top).with_variables(GIT_DIR=".", GIT_WORK_TREE=".") if is_module else Git(top)
 
 
 def _first_line(path: Path) -> str:

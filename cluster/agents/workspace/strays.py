@@ -44,6 +44,6 @@ async def read_reflog(git: Git) -> tuple[set[str], set[str]]:
             left = (left | {before}) - {commit}
         elif not _MOVED.match(why):
             made.add(commit)
-    state = await git.own_folder()
+    state = await git.find_git_folder()
     left |= {path.read_text(errors="replace").strip() for path in state.glob("rebase-*/orig-head")}
     return made, left & made

@@ -33,7 +33,7 @@ class SubmoduleWork:
 async def check_out_submodules(git: Git, source: Source) -> None:
     """Give each submodule the commit that the index names. One that cannot be fetched stays empty."""
     for path, (name, commit) in (await _submodules(git)).items():
-        module, inner = await _users_module(source, path, name), git.at(git.folder / path)
+        module, inner = await _users_module(source, path, name), git.for_repository(git.folder / path)
         if module and await module.git.resolve(f"{commit}^{{commit}}"):
             if not (inner.folder / ".git").exists():
                 private.create(inner.folder / ".git", module, commit)
@@ -52,7 +52,7 @@ async def save_submodules(
     """Save new commits and changed files of all submodules: in the user's copy of each, or else in ``source``."""
     found = []
     for path, (name, _) in (await _submodules(git)).items():
-        inner = git.at(git.folder / path)
+        inner = git.for_repository(git.folder / path)
         if not (inner.folder / ".git").exists() or not (head := await inner.resolve("HEAD")):
             continue
         module, before = await _users_module(source, path, name), await git.resolve(f"{base}:{path}")

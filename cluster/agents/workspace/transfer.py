@@ -38,7 +38,7 @@ async def transfer(private: Git, source: Source, refs: Mapping[str, str]) -> Non
     Raises:
         GitError, OSError: something is not there yet. Nothing is half written.
     """
-    git_folder = await private.own_folder()
+    git_folder = await private.find_git_folder()
     for store in {git_folder / "lfs", private.folder / ".git" / "lfs"}:  # they differ if .git is damaged
         _copy_lfs_objects(store, source.lfs_folder)
     sender = shlex.join((*private.wrapper, "git", "upload-pack"))
@@ -66,7 +66,7 @@ async def _receiver(source: Source) -> AsyncIterator[Git]:
     with temporary_folder(source.git_folder) as folder:
         create(folder, replace(source, refs=refs, symbolic_refs={}), _NO_HEAD)
         objects = str(source.git_folder / "objects")
-        yield Git(folder).having(GIT_DIR=str(folder), GIT_OBJECT_DIRECTORY=objects)
+        yield Git(folder).with_variables(GIT_DIR=str(folder), GIT_OBJECT_DIRECTORY=objects)
 
 
 def _copy_lfs_objects(store: Path, target: Path) -> None:

@@ -15,23 +15,23 @@ from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
 
-from cluster.agents.git.command import Git, inherited, signing_as
+from cluster.agents.git.command import Git, author_variables, inherited_environment
 from cluster.agents.git.settings import Setting
 from cluster.agents.home import Home
 from cluster.agents.interfaces import (
-    Command,
-    Identity,
+    AgentIdentity,
+    PreparedCommand,
     RepositoryError,
-    Resumed,
+    ResumedWork,
     SandboxMode,
-    Saved,
+    SavedWork,
     SetupFailed,
     SetupInterrupted,
 )
 from cluster.agents.policy.ecosystems.setups import ADVICE, KnownSetup, interruption, known_setup
 from cluster.agents.policy.rules import NOTIFY_VARIABLE
 from cluster.agents.policy.runs import Exit
-from cluster.agents.process import Output, run
+from cluster.agents.process import OutputFile, run_command
 from cluster.agents.workspace import agent_settings, includes, ports, private
 from cluster.agents.workspace.folders import delete
 from cluster.agents.workspace.ignored import ignored_sources
@@ -58,7 +58,9 @@ _FULL = (errno.ENOSPC, errno.EDQUOT)
 class GitWorkspace:
     """Implements ``Workspace``. ``Workspaces`` makes new ones, and finds those that a crash has left."""
 
-    def __init__(self, home: Home, clock: Clock, source: Source, record: Record, agent: Identity | None = None) -> None:
+    def __init__(
+        self, home: Home, clock: Clock, source: Source, record: Record, agent: AgentIdentity | None = None
+    ) -> None:
         self._home, self._clock, self._source, self._agent = home, clock, source, agent
         self._records, self.record = Records(home), record
         self._sandbox = Sandbox(record.sandbox, home, source, record)
@@ -83,7 +85,7 @@ class GitWorkspace:
         return self.record.base
 
     @property
-    def resumed(self) -> Resumed | None:
+    def resumed(self) -> ResumedWork | None:
         """The earlier work that it began with, if there was any."""
         return self.record.start.resumed if self.record.start else None
 
@@ -116,7 +118,7 @@ class GitWorkspace:
 
     def command(
         self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = (), is_hook: bool = False
-    ) -> Command:
+    ) -> PreparedCommand:
         """How to run a program here. A strict sandbox also lets it write those of ``writable`` that exist.
 
         No sandbox shows it the paths ``hidden``. A check gets ``CI``, since some test runners otherwise wait for
@@ -125,8 +127,10 @@ class GitWorkspace:
         removed = (*self._sandbox.removed_variables, NOTIFY_VARIABLE)
         environment = {
             **({} if self.record.agent or is_hook else {"CI": "true"}),
-            **self._tool_caches.applied_to({name: value for name, value in inherited().items() if name not in removed}),
-            **signing_as(self.record.author),
+            **self._tool_caches.applied_to(
+                {name: value for name, value in inherited_environment().items() if name not in removed}
+            ),
+            **author_variables(self.record.author),
             **self._port_variables,
             **python_path(self._source.top, self.folder),
             **dict.fromkeys(("PWD", "OLDPWD", "SWOOSH_FOLDER"), str(self.folder)),
@@ -135,7 +139,7 @@ class GitWorkspace:
         if self._setup:
             environment = variables_for(self._setup, self.folder, environment)
         sandbox = replace(self._sandbox, caches=(self._tool_caches.folder,))
-        return Command(sandbox.wrap(words, writable, hidden), self.folder, environment)
+        return PreparedCommand(sandbox.wrap(words, writable, hidden), self.folder, environment)
 
     def read(self, name: str, bytes_max: int) -> bytes | None:
         """The beginning of an ordinary file; see ``Workspace.read``."""
@@ -181,7 +185,7 @@ class GitWorkspace:
                 if not (ended := await self.set_up(rules.setup, output)).succeeded:
                     raise SetupFailed(_failure(f"the setup command `{rules.setup}`", ended, output))
 
-    async def set_up(self, script: str, output: Output) -> Exit:
+    async def set_up(self, script: str, output: OutputFile) -> Exit:
         """Run a setup command. Of one that SWOOSH has chosen, an earlier result may be copied instead.
 
         Raises:
@@ -198,7 +202,7 @@ class GitWorkspace:
         _raise_if_interrupted(f"the setup command `{script}`", ended, output)
         return ended
 
-    async def update_dependencies(self, saved: Saved, rules: TaskRules) -> bool:
+    async def update_dependencies(self, saved: SavedWork, rules: TaskRules) -> bool:
         """See ``Workspace.update_dependencies``."""
         changes = await dependency_changes(self._source.git, self.base, saved.tree, _commands(rules))
         if not changes.manifests or (start := self.record.start) is None:
@@ -224,7 +228,7 @@ class GitWorkspace:
         with self._explained("cannot be saved"):
             await transfer(self._git(), self._source, {ref: commit})
 
-    async def save(self) -> Saved:
+    async def save(self) -> SavedWork:
         """Put everything on refs of the user's repository; see ``Workspace.save``."""
         if self.record.start is None:
             raise RepositoryError(f"the workspace {self.folder} belongs to no attempt, so it has nothing to save")
@@ -234,7 +238,7 @@ class GitWorkspace:
             raise RepositoryError(f"the workspace {self.folder} has been removed")
         return replace(saved, rewritten=self._times_written(self._resumed_files) != self._resumed_files)
 
-    def note_submission(self, saved: Saved, commit: str) -> None:
+    def note_submission(self, saved: SavedWork, commit: str) -> None:
         """See ``Workspace.note_submission``."""
         with self._explained("cannot be saved"):
             if self._records.is_live(self.folder):
@@ -275,7 +279,7 @@ class GitWorkspace:
             for folder in (self.folder, self.scratch):
                 folder.mkdir(parents=True, exist_ok=True)
             private.create(self.folder / ".git", self._source, self.base)
-            self._home.extend_to(self.folder, self._agent)
+            self._home.configure_workspace(self.folder, self._agent)
             git = self._git(downloads=True)
             await private.check_out(git, self.base)
             await includes.copy_hooks(git, self._source)
@@ -320,7 +324,7 @@ class GitWorkspace:
             self.record = replace(self.record, start=start)
             self._records.write(self.record)
 
-    async def _resume(self, git: Git, earlier: Earlier | None) -> tuple[Resumed | None, str]:
+    async def _resume(self, git: Git, earlier: Earlier | None) -> tuple[ResumedWork | None, str]:
         """What was resumed, and the files after that as a tree."""
         if earlier is None:
             return None, await self._source.git("rev-parse", f"{self.base}^{{tree}}")
@@ -349,20 +353,20 @@ class GitWorkspace:
             if not ended.succeeded:
                 raise SetupFailed(_failure(what, ended, output))
 
-    def _log(self, on_line: Callable[[str], None] | None = None) -> Output:
+    def _log(self, on_line: Callable[[str], None] | None = None) -> OutputFile:
         append, self._has_log = self._has_log, True
-        return Output(self._home.folder / "logs" / f"{self.folder.name}.setup.log", on_line, append=append)
+        return OutputFile(self._home.folder / "logs" / f"{self.folder.name}.setup.log", on_line, append=append)
 
-    async def _run(self, command: Command, output: Output) -> Exit:
+    async def _run(self, command: PreparedCommand, output: OutputFile) -> Exit:
         held = [self._agent.lock] if self._agent and self._agent.lock is not None else []
-        return await run(command, output=output, seconds=SETUP_SECONDS, clock=self._clock, held=held)
+        return await run_command(command, output=output, seconds=SETUP_SECONDS, clock=self._clock, pass_fds=held)
 
     def _git(self, *, downloads: bool = False) -> Git:
         """Git in the sandbox. A new workspace ``downloads`` files with credentials that it would otherwise hide."""
         sandbox = replace(self._sandbox, downloads=downloads)
         if downloads and sandbox.mode is SandboxMode.STRICT:
             sandbox = replace(sandbox, mode=SandboxMode.PROTECT)
-        return Git(self.folder, sandbox.wrap(), signing_as(self.record.author))
+        return Git(self.folder, sandbox.wrap(), author_variables(self.record.author))
 
     @contextmanager
     def _explained(self, what: str) -> Iterator[None]:
@@ -378,10 +382,10 @@ def _commands(rules: TaskRules) -> str:
     return f"{rules.setup or ''}\n{rules.check}"
 
 
-def _failure(what: str, ended: Exit, output: Output) -> str:
+def _failure(what: str, ended: Exit, output: OutputFile) -> str:
     return f"{what} {ended} (all output: {output.path}):\n{output.tail() or 'it printed nothing'}"
 
 
-def _raise_if_interrupted(what: str, ended: Exit, output: Output) -> None:
+def _raise_if_interrupted(what: str, ended: Exit, output: OutputFile) -> None:
     if cause := interruption(ended, output.raw_tail()):
         raise SetupInterrupted(f"{_failure(what, ended, output)}\n{ADVICE[cause]}")

@@ -35,7 +35,7 @@ class Skipping(SystemClock):
         return super().monotonic() + self._skipped
 
     def call_later(self, seconds, callback):
-        self._skipped += self.skips and seconds <= process.LOOK_SECONDS and 0.5
+        self._skipped += self.skips and seconds <= process.POLL_SECONDS and 0.5
         return super().call_later(seconds, callback)
 
 
@@ -72,7 +72,7 @@ class Rig:
 
 @pytest.fixture
 async def rig(tmp_path, monkeypatch):
-    monkeypatch.setattr(process, "LOOK_SECONDS", 0.01)
+    monkeypatch.setattr(process, "POLL_SECONDS", 0.01)
     async with AsyncExitStack() as stack:
         yield Rig(tmp_path, stack)
 

@@ -13,7 +13,7 @@ from cluster.agents.adapters.events import Message, ToolCall
 from cluster.agents.adapters.plain import Plain
 from cluster.agents.adapters.registry import AGENTS, NAMES, adapter_for, edits_outside_its_folder, installed
 from cluster.agents.adapters.structured import REPLY_CHARS_MAX, check_commands
-from cluster.agents.interfaces import Shell
+from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.runs import Exit, Stop
 from swoosh.state import AttemptCause, AttemptRole, Usage
 from tests.helpers import recordings
@@ -81,7 +81,7 @@ def test_a_wrong_agent_is_refused_with_the_next_step(machine, spec, message):
 @pytest.mark.parametrize("role", AttemptRole)
 def test_no_agent_gets_a_blanket_permission(machine, name, role):
     started = adapter_for(f"{name} --model 'a b'").invocation(
-        job(role=role, check="make test"), machine, "", Access(Shell.CHECK, machine)
+        job(role=role, check="make test"), machine, "", Access(ShellAccess.CHECK, machine)
     )
     assert started.words[0] == str(machine / name) and "a b" in started.words and started.reads_stdin
     assert not [
@@ -103,39 +103,39 @@ def test_no_agent_gets_a_blanket_permission(machine, name, role):
     ],
 )
 def test_flags_of_the_user_win(machine, spec, ours):
-    assert ours in adapter_for(spec.split()[0]).invocation(job(), machine, "", Access(Shell.CHECK, machine)).words
-    assert ours not in adapter_for(spec).invocation(job(), machine, "", Access(Shell.CHECK, machine)).words
+    assert ours in adapter_for(spec.split()[0]).invocation(job(), machine, "", Access(ShellAccess.CHECK, machine)).words
+    assert ours not in adapter_for(spec).invocation(job(), machine, "", Access(ShellAccess.CHECK, machine)).words
 
 
 @pytest.mark.parametrize(
     ("spec", "check", "shell"),
     [
-        ("claude", "make", Shell.CHECK),
-        ("claude", "", Shell.NONE),
-        ("claude --allowedTools 'Bash(git *)' BashOutput --model Bash", "make", Shell.CHECK),
-        ("claude --allowedTools Edit Bash", "", Shell.ANY),
-        ("claude --allowed-tools=Edit,Bash(*)", "", Shell.ANY),
-        ("claude --permission-mode bypassPermissions", "", Shell.ANY),
-        ("claude --dangerously-skip-permissions --disallowedTools Bash", "make", Shell.NONE),
-        ("claude --tools Read,Edit", "make", Shell.NONE),
-        ("claude --restricted --tools Bash", "make", Shell.CHECK),
-        ("gemini", "make", Shell.CHECK),
-        ("gemini --allowed-tools 'run_shell_command(git)'", "", Shell.NONE),
-        ("gemini --allowed-tools run_shell_command", "", Shell.ANY),
-        ("gemini --approval-mode yolo", "", Shell.ANY),
-        ("gemini --approval-mode plan", "make", Shell.NONE),
-        ("codex", "", Shell.ANY),
-        ("opencode", "", Shell.ANY),
+        ("claude", "make", ShellAccess.CHECK),
+        ("claude", "", ShellAccess.NONE),
+        ("claude --allowedTools 'Bash(git *)' BashOutput --model Bash", "make", ShellAccess.CHECK),
+        ("claude --allowedTools Edit Bash", "", ShellAccess.ANY),
+        ("claude --allowed-tools=Edit,Bash(*)", "", ShellAccess.ANY),
+        ("claude --permission-mode bypassPermissions", "", ShellAccess.ANY),
+        ("claude --dangerously-skip-permissions --disallowedTools Bash", "make", ShellAccess.NONE),
+        ("claude --tools Read,Edit", "make", ShellAccess.NONE),
+        ("claude --restricted --tools Bash", "make", ShellAccess.CHECK),
+        ("gemini", "make", ShellAccess.CHECK),
+        ("gemini --allowed-tools 'run_shell_command(git)'", "", ShellAccess.NONE),
+        ("gemini --allowed-tools run_shell_command", "", ShellAccess.ANY),
+        ("gemini --approval-mode yolo", "", ShellAccess.ANY),
+        ("gemini --approval-mode plan", "make", ShellAccess.NONE),
+        ("codex", "", ShellAccess.ANY),
+        ("opencode", "", ShellAccess.ANY),
     ],
 )
 def test_it_is_known_which_programs_an_agent_can_run(machine, spec, check, shell):
-    assert adapter_for(spec).shell(Shell.CHECK if check else Shell.NONE) is shell
+    assert adapter_for(spec).shell(ShellAccess.CHECK if check else ShellAccess.NONE) is shell
 
 
 @each_agent
 def test_a_follow_up_names_the_session_of_the_run_before(machine, name):
     adapter = fed(name, recorded(name, "work")).resuming()
-    words = adapter.invocation(job(), machine, "", Access(Shell.CHECK, machine)).words
+    words = adapter.invocation(job(), machine, "", Access(ShellAccess.CHECK, machine)).words
     assert words[words.index(adapter.sessions.word) + 1] == adapter.resumed.id
     assert adapter.resumed.usage.output_tokens == 30
     assert fed(name, [{adapter.sessions.key: "--yolo"}]).resuming() is None
@@ -155,14 +155,14 @@ def test_any_other_check_goes_into_a_script(tmp_path, check):
 
 def test_codex_is_told_that_tests_may_lack_the_network(machine):
     def note(spec):
-        return adapter_for(spec).invocation(job(check="make"), machine, "", Access(Shell.CHECK, machine)).note
+        return adapter_for(spec).invocation(job(check="make"), machine, "", Access(ShellAccess.CHECK, machine)).note
 
     assert "local ports" in note("codex") and note("codex -c sandbox_workspace_write.network_access=true") is None
 
 
 def test_gemini_keeps_the_policies_of_its_user(machine):
     (machine / ".gemini" / "policies").mkdir(parents=True)
-    words = adapter_for("gemini").invocation(job(check="a && b"), machine, "", Access(Shell.CHECK, machine)).words
+    words = adapter_for("gemini").invocation(job(check="a && b"), machine, "", Access(ShellAccess.CHECK, machine)).words
     ours, theirs = (Path(words[number + 1]) for number, word in enumerate(words) if word == "--policy")
     assert tomllib.loads(ours.read_text())["rule"][0]["commandPrefix"] == ["a", "b"]
     assert theirs == machine / ".gemini" / "policies"

@@ -7,7 +7,7 @@ import pytest
 from cluster.agents.adapters.base import Access
 from cluster.agents.adapters.plain import Plain
 from cluster.agents.adapters.resets import reset_time
-from cluster.agents.interfaces import Shell
+from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.runs import Exit, Stop
 from swoosh.state import AttemptCause
 from tests.helpers.launching import job
@@ -48,7 +48,7 @@ def test_it_is_known_which_commands_answer_in_words(words, conversational):
 
 def test_a_strict_sandbox_lets_a_known_agent_in_a_command_keep_its_state(tmp_path, monkeypatch):
     monkeypatch.setenv("CODEX_HOME", str(tmp_path / "state"))
-    adapter, access = Plain(["sh", "-c", "make && codex exec -"]), Access(Shell.TOOLS, tmp_path)
+    adapter, access = Plain(["sh", "-c", "make && codex exec -"]), Access(ShellAccess.TOOLS, tmp_path)
     assert adapter.invocation(job(), tmp_path, "", access).writable == (tmp_path / "state",)
     assert Plain(["sh", "-c", "make"]).invocation(job(), tmp_path, "", access).writable == ()
 

@@ -7,9 +7,9 @@ import venv
 import pytest
 
 from cluster.agents.checks import output
-from cluster.agents.checks.output import keep_output, output_file, running_file
+from cluster.agents.checks.output import output_file, running_output_file, store_output
 from cluster.agents.checks.result import CheckStatus
-from cluster.agents.checks.running import check
+from cluster.agents.checks.running import run_check
 from cluster.agents.interfaces import SandboxMode
 from swoosh.hashing import digest_file
 from swoosh.state import TaskRules
@@ -19,7 +19,7 @@ __all__ = ["user"]
 
 
 async def checked(user, command, sandbox=SandboxMode.OFF, **rules):
-    return await check(await user.workspaces(sandbox), "main", TaskRules(check=command, **rules), 60)
+    return await run_check(await user.workspaces(sandbox), "main", TaskRules(check=command, **rules), 60)
 
 
 async def passes(user, command, **rules):
@@ -78,13 +78,13 @@ async def test_the_whole_output_is_kept_under_its_hash(user):
 
 
 async def test_many_passes_do_not_push_out_a_failure(user, monkeypatch):
-    monkeypatch.setattr(output, "FILES_KEPT", 2)
+    monkeypatch.setattr(output, "FILES_MAX", 2)
     home, outputs = await user.home(), []
-    part = running_file(home, "check")
+    part = running_output_file(home, "check")
     part.parent.mkdir(parents=True)
     for number in range(5):
         part.write_text(str(number))
-        outputs.append(output_file(home, keep_output(home, {part: "test"}, failed=number == 0)))
+        outputs.append(output_file(home, store_output(home, {part: "test"}, failed=number == 0)))
     assert outputs[0].exists()
     assert sum(each.exists() for each in outputs[1:]) == 2
 

@@ -5,10 +5,10 @@ import asyncio
 import pytest
 
 from cluster.agents.checks import running
-from cluster.agents.checks.turns import Turns
+from cluster.agents.checks.turns import CheckLock
 from cluster.agents.evidence.checker import GitChecker
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import SystemClock
@@ -122,13 +122,13 @@ async def test_a_first_task_that_needs_no_change_is_reviewed_and_lets_the_plan_g
 
 
 async def test_the_queue_repeats_a_check_alone_that_has_failed_beside_another(story, tmp_path):
-    home, port, tried = await home_of(story.where), tmp_path / "port", tmp_path / "tried"
+    home, port, tried = await find_home(story.where), tmp_path / "port", tmp_path / "tried"
     rules = TaskRules(check=f"if [ -e {port} ]; then touch {tried}; exit 1; fi")
     workspaces = Workspaces(home, SystemClock(), SandboxMode.OFF)
-    async with Turns(home, SystemClock(), 60).shared() as was_alone:
+    async with CheckLock(home, SystemClock(), 60).shared() as was_alone:
         assert was_alone()
         port.touch()
-        checking = asyncio.ensure_future(running.check(workspaces, story.base, rules, 60))
+        checking = asyncio.ensure_future(running.run_check(workspaces, story.base, rules, 60))
         await until(tried.exists)
         assert not was_alone()
         port.unlink()
@@ -137,9 +137,9 @@ async def test_the_queue_repeats_a_check_alone_that_has_failed_beside_another(st
 
 @needs("bwrap")
 async def test_a_worker_without_a_sandbox_runs_the_check_in_that_of_the_queue(story):
-    home = await home_of(story.where)
+    home = await find_home(story.where)
     home.folder.mkdir(exist_ok=True)
-    running.remember_sandbox(home, SandboxMode.PROTECT)
+    running.store_sandbox_mode(home, SandboxMode.PROTECT)
     checker = GitChecker(Workspaces(home, SystemClock(), SandboxMode.OFF), 60)
     command = f"touch {story.where}/escaped; true"
     result = await checker.run(story.base, TaskRules("main"), command, alone=False, with_report=False)
@@ -147,7 +147,7 @@ async def test_a_worker_without_a_sandbox_runs_the_check_in_that_of_the_queue(st
 
 
 async def test_workers_test_in_the_stricter_of_their_own_sandbox_and_that_of_the_queue(story):
-    home = await home_of(story.where)
+    home = await find_home(story.where)
     home.folder.mkdir(exist_ok=True)
-    running.remember_sandbox(home, SandboxMode.PROTECT)
-    assert [running.sandbox_for_checks(home, own) for own in SandboxMode] == ["protect", "protect", "strict"]
+    running.store_sandbox_mode(home, SandboxMode.PROTECT)
+    assert [running.choose_check_sandbox(home, own) for own in SandboxMode] == ["protect", "protect", "strict"]

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.agents.following.prune import delete_old_history, find_old_history
 from cluster.agents.git.branches import Branches
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.local.greeting import _with_merges, other_branch
 from cluster.agents.local.project import can_follow
 from cluster.agents.local.records import report_on
@@ -27,7 +27,7 @@ extended = pytest.mark.extended
 @extended
 async def test_after_a_rewrite_nobody_is_told_to_merge_until_the_target_is_rebuilt(story):
     async def advice():
-        home, (board, queue) = await home_of(story.atlas.path), await story.board().read_with_queue()
+        home, (board, queue) = await find_home(story.atlas.path), await story.board().read_with_queue()
         record = RunRecord(project="atlas", as_of_ms=0, rules=board.rules, tasks=board.tasks, queue=queue)
         report = await report_on(home, record, 0, cluster_answers=False)
         return "\n".join([*report_lines(report), *await _with_merges(home, board, queue)])
@@ -255,7 +255,7 @@ async def test_a_shared_target_is_rebuilt_on_request_and_another_machine_finishe
 
 @extended
 async def test_agents_move_to_another_branch_once_their_work_is_taken(story):
-    home, board = await home_of(story.atlas.path), story.board()
+    home, board = await find_home(story.atlas.path), story.board()
     story.atlas.git("branch", "next")
     await story.merged(one={"one": "1"})
     assert not await can_follow(home, board, "next")
@@ -284,7 +284,7 @@ async def test_a_purged_file_stays_out_and_swoosh_lets_go_of_it(story, refs):
     assert (await story.tasks())["one"].merged == story.atlas.git("rev-parse", TARGET)
     if refs != "--all":
         assert "refs/swoosh/saved/one/1" in story.said[-1] and has_receipt(story)
-    home, board = await home_of(story.atlas.path), await story.board().read_with_queue()
+    home, board = await find_home(story.atlas.path), await story.board().read_with_queue()
     await delete_old_history(home, await find_old_history(home, GitMergeRepository(home, story.clock), *board))
     assert "secret" not in story.atlas.git("rev-list", "--objects", "--all", "--reflog")
 
@@ -298,7 +298,7 @@ async def test_pruning_keeps_the_branches_of_unfinished_tasks(story):
     sure(await story.board().add([{"id": "open", "title": "Not done yet"}]))
     for name in ("open", "gone"):
         story.atlas.git("branch", f"swoosh/tasks/{name}", old)
-    home, board = await home_of(story.clone("other")), await story.board().read_with_queue()
+    home, board = await find_home(story.clone("other")), await story.board().read_with_queue()
     found = await find_old_history(home, GitMergeRepository(home, story.clock), *board)
     assert (found.unfinished, list(found.remote_branches)) == (["open"], ["swoosh/tasks/gone"])
     assert list(found.refs) == ["refs/heads/swoosh/tasks/gone"]

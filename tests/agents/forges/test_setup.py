@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from cluster.agents.credentials import HELD, GitLogin, Held
+from cluster.agents.credentials import CREDENTIALS, ForgeCredentials, GitLogin
 from cluster.agents.forges.discovery import GitRemote, check_rights, connect, find_remote
 from cluster.agents.forges.interface import Forbidden
 from cluster.agents.forges.registry import TOKEN_VARIABLES
@@ -38,8 +38,8 @@ CLOCK = SystemClock()
 @pytest.fixture(autouse=True)
 def programs(monkeypatch, tmp_path):
     """A process that holds nothing yet, and a folder on its PATH whose `gh` and `glab` have no login."""
-    for name in Held.__slots__:
-        monkeypatch.setattr(HELD, name, getattr(Held(), name))
+    for name in ForgeCredentials.__slots__:
+        monkeypatch.setattr(CREDENTIALS, name, getattr(ForgeCredentials(), name))
     monkeypatch.setattr(system, "forbid_dumps", lambda: None)
     for name in (*TOKEN_VARIABLES, "GH_HOST", "GITLAB_HOST", "GL_HOST", "GITLAB_URI", "GITEA_HOST", "FORGEJO_HOST"):
         monkeypatch.delenv(name, raising=False)
@@ -119,9 +119,9 @@ async def test_git_reads_the_token_again_when_the_remote_refuses_it(user, progra
     script(programs / "server", f"{server}; echo 'Authentication failed' >&2; exit 1")
     user.sh(f"git remote set-url origin .; git config remote.origin.uploadpack {programs / 'server'}")
     with pytest.raises(AccessRefused):
-        await remote.branches.main()
+        await remote.branches.default_branch()
     file.write_text(TOKEN)
-    assert await remote.branches.main() == "main"
+    assert await remote.branches.default_branch() == "main"
     assert asked.read_text().split() == ["password=revoked", "password=revoked", f"password={TOKEN}"]
 
 
@@ -251,9 +251,13 @@ async def test_git_gets_the_token_only_if_it_has_no_credentials(user, monkeypatc
 
 def test_git_gives_the_token_to_its_host_alone_and_stores_it_nowhere(user):
     user.sh("git config --global credential.helper store")
-    HELD.logins[user.top / ".git"] = GitLogin("https://git.example/team/atlas.git", "oauth2", TOKEN)
-    assert HELD.for_git(user.top, "commit") == HELD.for_git(user.folder, "push") == ((), {})
-    options, variables = HELD.for_git(user.top, "push")
+    CREDENTIALS.logins[user.top / ".git"] = GitLogin("https://git.example/team/atlas.git", "oauth2", TOKEN)
+    assert (
+        CREDENTIALS.git_login_options(user.top, "commit")
+        == CREDENTIALS.git_login_options(user.folder, "push")
+        == ((), {})
+    )
+    options, variables = CREDENTIALS.git_login_options(user.top, "push")
 
     def credential(action, text):
         environment = os.environ | variables | {"GIT_TERMINAL_PROMPT": "0", "GIT_ASKPASS": ""}

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.git.branches import Branches, task_patterns
-from cluster.agents.git.command import GitError, git, signing_as
-from cluster.agents.git.remote import Away
-from cluster.agents.home import home_of
+from cluster.agents.git.branches import Branches, task_branch_patterns
+from cluster.agents.git.command import GitError, author_variables, git
+from cluster.agents.git.remote import GitRemoteUnavailable
+from cluster.agents.home import find_home
 from cluster.agents.local.project import address_of
 from cluster.agents.workspace.resume import Earlier, choose_earlier
 from tests.helpers.gits import Repository
@@ -33,10 +33,12 @@ class Story:
     async def work(self, text: str, *, after: str = "") -> str:
         """A commit with this text, which no branch has yet."""
         tree = await git(self._where, "rev-parse", f"{self.base}^{{tree}}")
-        return await git(self._where, "commit-tree", tree, "-p", after or self.base, "-m", text, **signing_as("ada"))
+        return await git(
+            self._where, "commit-tree", tree, "-p", after or self.base, "-m", text, **author_variables("ada")
+        )
 
     async def earlier(self) -> Earlier | None:
-        tips = await self.branches.tips(*task_patterns("parser"))
+        tips = await self.branches.tips(*task_branch_patterns("parser"))
         return await choose_earlier(self.branches, "parser", tips, self.base)
 
 
@@ -47,10 +49,10 @@ def story(tmp_path: Path, request: pytest.FixtureRequest) -> Story:
 
 async def test_a_former_owner_gets_a_kept_branch(story: Story) -> None:
     branches, mine, late = story.branches, await story.work("mine"), await story.work("late")
-    await branches.keep("parser", mine)
-    beside = await branches.keep_separately("parser", late)
+    await branches.publish_task_work("parser", mine)
+    beside = await branches.publish_on_kept_branch("parser", late)
     assert beside == f"swoosh/kept/parser/{late[:12]}"
-    assert await branches.keep_separately("parser", late) == beside
+    assert await branches.publish_on_kept_branch("parser", late) == beside
     assert await branches.tips("swoosh/tasks/*", "swoosh/kept/parser/*") == {
         "swoosh/tasks/parser": mine,
         beside: late,
@@ -60,25 +62,25 @@ async def test_a_former_owner_gets_a_kept_branch(story: Story) -> None:
 
 async def test_the_owner_moves_other_work_from_the_tasks_branch_to_a_kept_one(story: Story) -> None:
     branches, mine, late = story.branches, await story.work("mine"), await story.work("late")
-    await branches.keep("parser", late)
-    assert await branches.keep("parser", mine) == "swoosh/tasks/parser"
+    await branches.publish_task_work("parser", late)
+    assert await branches.publish_task_work("parser", mine) == "swoosh/tasks/parser"
     assert await story.earlier() == Earlier(mine, (f"swoosh/kept/parser/{late[:12]}",))
 
 
 async def test_a_kept_branch_is_resumed_if_it_is_newer(story: Story) -> None:
     branches, first = story.branches, await story.work("first")
     second = await story.work("second", after=first)
-    await branches.keep("parser", first)
-    await branches.keep_separately("parser", second)
+    await branches.publish_task_work("parser", first)
+    await branches.publish_on_kept_branch("parser", second)
     assert await story.earlier() == Earlier(second, ())
 
 
 async def test_a_branch_that_somebody_has_checked_out_does_not_move(story: Story) -> None:
     branches, first = story.branches, await story.work("first")
-    await branches.keep("parser", first)
+    await branches.publish_task_work("parser", first)
     story.repository.git("checkout", "--quiet", "swoosh/tasks/parser")
     second = await story.work("second", after=first)
-    beside = await branches.keep("parser", second)
+    beside = await branches.publish_task_work("parser", second)
     assert beside == f"swoosh/kept/parser/{second[:12]}"
     assert story.repository.git("rev-parse", "HEAD") == first
     assert await story.earlier() == Earlier(second, ())
@@ -97,7 +99,7 @@ async def test_a_remote_that_is_gone_is_an_error_and_not_a_lost_race(tmp_path: P
     work = await story.work("first")
     story.repository.path.rename(tmp_path / "away")
     with pytest.raises(GitError):
-        await story.branches.keep("parser", work)
+        await story.branches.publish_task_work("parser", work)
 
 
 @pytest.mark.parametrize("said", ["Permission denied (publickey).", "ERROR: The key has been marked as read only."])
@@ -107,22 +109,22 @@ async def test_a_remote_that_refuses_is_not_waited_for(tmp_path: Path, said: str
     await git(tmp_path / "clone", "remote", "set-url", "--push", "origin", "ssh://git@host.invalid/atlas")
     await git(tmp_path / "clone", "config", "core.sshCommand", f"echo '{said}' >&2; false")
     with pytest.raises(GitError, match=re.escape(said)) as refused:
-        await story.branches.keep("parser", await story.work("first"))
-    assert not isinstance(refused.value, Away)
+        await story.branches.publish_task_work("parser", await story.work("first"))
+    assert not isinstance(refused.value, GitRemoteUnavailable)
 
 
 async def test_the_address_of_a_remote_is_no_refusal(tmp_path: Path) -> None:
     story = Story(tmp_path, cloned=True)
     away = tmp_path / "denied"
     await git(tmp_path / "clone", "remote", "set-url", "origin", str(away))
-    with pytest.raises(Away, match="denied"):
+    with pytest.raises(GitRemoteUnavailable, match="denied"):
         await story.branches.tips("main")
 
 
 async def test_the_address_of_a_remote_may_be_relative(tmp_path: Path) -> None:
     story = Story(tmp_path, cloned=True)
     await git(tmp_path / "clone", "remote", "set-url", "origin", "../atlas")
-    home = await home_of(tmp_path / "clone")
+    home = await find_home(tmp_path / "clone")
     assert await Branches(home.git_folder, "origin").tip("main") == story.base
     assert await address_of(home._replace(remote="origin")) == story.repository.path.as_uri()
 
@@ -131,18 +133,18 @@ async def test_large_files_are_sent_before_a_branch(tmp_path: Path, monkeypatch:
     """By a stand-in for Git LFS."""
     story = Story(tmp_path, cloned=True)
     work = await story.work("first")
-    await story.branches.keep("parser", work)
+    await story.branches.publish_task_work("parser", work)
     path, sent = tmp_path / "bin" / "git-lfs", tmp_path / "sent"
     path.parent.mkdir()
     path.write_text(f'#!/bin/sh\necho "$@" >> {sent}; cat >> {sent}')
     path.chmod(0o755)
     monkeypatch.setenv("PATH", str(path.parent), prepend=os.pathsep)
     await git(story.branches.repository, "config", "filter.lfs.clean", "git-lfs clean -- %f")
-    await story.branches.keep("lexer", work)
+    await story.branches.publish_task_work("lexer", work)
     assert not sent.exists(), "no file of this commit is large"
     story.base = story.repository.commit({".gitattributes": "*.bin filter=lfs\n"})
     await story.branches.tip("main")
     large = await story.work("large")
-    await story.branches.keep("parser", large)
+    await story.branches.publish_task_work("parser", large)
     own = "refs/heads/swoosh/tasks/parser"
     assert sent.read_text() == f"pre-push origin\n{own} {large} {own} {work}\n"

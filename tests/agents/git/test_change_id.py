@@ -5,9 +5,9 @@ import itertools
 
 import pytest
 
-from cluster.agents.git.change_id import change_id, fingerprints, path_hashes
+from cluster.agents.git.change_id import compute_change_id, compute_fingerprints, compute_path_hashes
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.merging.interfaces import Conflict
+from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.policy.changelogs.entries import apply_entries
 from tests.helpers.workspaces import COMMIT, RULES, user
@@ -29,19 +29,19 @@ async def test_every_difference_gives_another_id(user):
         *("printf '\\0a' > b", "printf '\\0b' > b", "printf ä > b", "ln -s ä b"),
     ]
     pairs = [pair(user, each) for each in changes]
-    *found, again = await fingerprints(Git(user.top), [*pairs, pairs[0]])
+    *found, again = await compute_fingerprints(Git(user.top), [*pairs, pairs[0]])
     assert len({each.id for each in found}) == len(changes) and again == found[0]
-    assert await path_hashes(Git(user.top), pairs) == [each.paths for each in found]
+    assert await compute_path_hashes(Git(user.top), pairs) == [each.paths for each in found]
     with pytest.raises(GitError):
-        await change_id(Git(user.top), pairs[0][0], "1" * 40)
+        await compute_change_id(Git(user.top), pairs[0][0], "1" * 40)
 
 
 async def test_long_lines_are_hashed_whole_and_their_rest_is_never_read_as_a_line(user, monkeypatch):
     rests = ("diff --git a b", "@@ -1 +1 @@", "a" * 40, ":x", "x" * 300)
     pairs = [pair(user, f"echo '{'y' * 99}{rest}' > b") for rest in rests]
-    whole = await fingerprints(Git(user.top), pairs)
+    whole = await compute_fingerprints(Git(user.top), pairs)
     monkeypatch.setattr("cluster.agents.git.change_id._PIECE_BYTES", 100)
-    assert await fingerprints(Git(user.top), pairs) == whole
+    assert await compute_fingerprints(Git(user.top), pairs) == whole
     assert len({each.id for each in whole}) == len({each.lines for each in whole}) == len(rests)
 
 
@@ -54,7 +54,7 @@ async def test_line_numbers_and_settings_do_not_matter(user, monkeypatch):
     monkeypatch.setenv("GIT_DIFF_OPTS", "-u1")
     text = b':100644 100644 "\\303\\244"\ndiff\n@@\n 18\n \n 20\n+new\n 21\n 22\n 23\n'
     for each in pairs:
-        assert await change_id(Git(user.top), *each) == hashlib.sha256(b"swoosh/change/v1\n" + text).hexdigest()
+        assert await compute_change_id(Git(user.top), *each) == hashlib.sha256(b"swoosh/change/v1\n" + text).hexdigest()
 
 
 @pytest.mark.parametrize("attributes", ["", "NEWS merge=union"])
@@ -65,7 +65,7 @@ async def test_a_change_is_applied_and_reverted_without_its_neighbours(user, att
     async with TrialMerges(await user.workspaces()) as merges:
         picked, reverted = await merges.apply(a, b, c, RULES), await merges.apply(d, c, b, RULES)
         assert (await merges.apply(d, b, c, RULES)).tree == user.sh("git rev-parse HEAD^{tree}")
-        assert await merges.apply(f"{a}~", b, c, RULES) == Conflict(("NEWS",))
+        assert await merges.apply(f"{a}~", b, c, RULES) == MergeConflict(("NEWS",))
     assert user.sh(f"git rev-parse {picked.commit}^@") == a and "b" not in user.files(picked.tree)
     assert user.sh(f"git show {picked.tree}:NEWS") == "- a\n- c"
     assert user.sh(f"git show {reverted.tree}:NEWS") == "- a\n- b\n- d"

@@ -7,8 +7,8 @@ import pytest
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError
-from cluster.agents.git.remote import Withheld
-from cluster.agents.home import home_of
+from cluster.agents.git.remote import PushWithheld
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.sharing import share_branches
 from cluster.agents.policy.status.task_wording import cause
@@ -51,7 +51,7 @@ class Shared(Story):
         script(self.remote / "hooks/pre-receive", f"read old new ref; if {when}; then echo '{words}' >&2; exit 1; fi")
 
     async def push(self, where=None):
-        workspaces = Workspaces(await home_of(where or self.where), SystemClock(), SandboxMode.OFF)
+        workspaces = Workspaces(await find_home(where or self.where), SystemClock(), SandboxMode.OFF)
         return await Pusher(self.board("alice"), GitRepository(workspaces), SystemClock(), self.say).catch_up()
 
 
@@ -83,7 +83,7 @@ async def test_the_scan_sees_all_that_would_be_sent(story, commits, message, fou
     for files in commits:
         story.atlas.commit(files)
     tip = story.atlas.git("commit-tree", "HEAD^{tree}", "-p", "HEAD", "-m", message)
-    with pytest.raises(Withheld, match=found) as raised:
+    with pytest.raises(PushWithheld, match=found) as raised:
         await story.branches.move("work", tip, "", Scan([".github/"]))
     assert SECRET not in str(raised.value) and story.there("branch", "--format=%(refname:short)") == "main"
 
@@ -100,7 +100,7 @@ async def test_what_the_remote_has_already_is_no_finding(story):
     story.atlas.git("reset", "--quiet", "--hard", story.base)
     rebuilt = story.atlas.commit(files | {"conf.py": f"{SECRET}\nmore"})
     assert await Branches(story.where, "origin").move("swoosh/merged", rebuilt, "", scan)
-    with pytest.raises(Withheld, match=WORKFLOW):
+    with pytest.raises(PushWithheld, match=WORKFLOW):
         await story.branches.move("swoosh/tasks/b", story.atlas.commit({WORKFLOW: "on: all"}), "", scan)
 
 
@@ -109,8 +109,8 @@ async def test_branches_with_a_secret_are_not_shared_unasked(story):
     story.atlas.git("switch", "--quiet", "--create", "swoosh/tasks/parser")
     story.atlas.commit({"conf.py": SECRET})
     with pytest.raises(GitError, match=r"secret .* push it yourself"):
-        await share_branches(await home_of(story.where), story.say)
-    assert not story.has_published(SECRET) and not (await home_of(story.where)).remote
+        await share_branches(await find_home(story.where), story.say)
+    assert not story.has_published(SECRET) and not (await find_home(story.where)).remote
 
 
 @pytest.mark.parametrize("decision", ["allow", "approve"])

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cluster.agents.forges.policy.polling import WRITES_AT_ONCE
-from cluster.agents.interfaces import RemoteAway
+from cluster.agents.interfaces import RemoteUnavailable
 from cluster.agents.issues.policy.decision import BACKLOG, GONE
 from cluster.agents.issues.policy.issue_tasks import CLOSED, REOPENED
 from cluster.agents.policy.inert_text import BREAK
@@ -215,7 +215,7 @@ def test_closing_keeps_a_task_whose_change_a_bot_has_pushed(followed):
 
 def test_closing_drops_a_delivered_task_only_when_the_base_branch_can_be_read(followed):
     followed.deliver()
-    followed.is_on_base_branch.side_effect = RemoteAway("origin does not answer")
+    followed.is_on_base_branch.side_effect = RemoteUnavailable("origin does not answer")
     followed.forge.close("grace", 1)
     followed.wait(15)
     assert followed.task().state == "ACCEPTED"

@@ -7,7 +7,7 @@ import pytest
 
 from chaos.workload.solo import Solo
 from chaos.workload.steer import drive
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.local.dry_run import dry_run
 from cluster.agents.local.plan_checkout import PlanCheckout
 from cluster.agents.local.plan_sync import LOOK_SECONDS, RETRY_SECONDS, PlanSync
@@ -38,7 +38,7 @@ class Run:
         self.board, self.agent = (Board(sdk(world, who, SystemEntropy()), PROJECT) for who in ("op", "alice"))
 
     async def start(self, base=None, path=None, **how):
-        home = await home_of(self.repository.path)
+        home = await find_home(self.repository.path)
         home.folder.mkdir(exist_ok=True)
         self.plans = await PlanSync.read(await PlanCheckout.of(home), [path or self.file], base, self.clock)
         await self.plans.start(self.board, self.said.append, **how)
@@ -275,7 +275,7 @@ async def test_a_plan_without_open_items_is_refused_only_at_the_first_start(run)
     run.file.write_text(PLAN.replace("[ ]", "[x]"))
     with pytest.raises(ValueError, match="has no open item"):
         await run.start()
-    run.plans.checkout.home.file.touch()
+    run.plans.checkout.home.cluster_file.touch()
     await run.start()
     assert not await run.unfinished()
 

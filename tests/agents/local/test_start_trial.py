@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode, SetupFailed
 from cluster.agents.local import trial
 from cluster.agents.local.trial import Trials
@@ -34,7 +34,7 @@ def atlas(tmp_path, monkeypatch):
 
 
 async def start(atlas, confirm=None, say=print, seconds=60, **rules):
-    workspaces = Workspaces(await home_of(atlas.path), SystemClock(), SandboxMode.OFF)
+    workspaces = Workspaces(await find_home(atlas.path), SystemClock(), SandboxMode.OFF)
     return await Trials(workspaces, seconds, say, confirm).try_rules(TaskRules("main", RULES.target, **rules), START)
 
 
@@ -113,7 +113,7 @@ async def test_files_that_tasks_name_are_reported_until_they_are_committed(atlas
         (atlas.path / name).touch()
     text = "See `docs/the spec.md`, idea.local, env.local, specs/1/tasks.md and ../x. Write new.py, main.py and dist/."
     board = Seen(RULES, {"one": BoardTask("Follow notes.md.", text=text, origin=PlanOrigin("specs/1/tasks.md"))})
-    home, said = await home_of(atlas.path), []
+    home, said = await find_home(atlas.path), []
     assert start_folder(home, atlas.path) == Path()
     unseen = UnseenFiles(home, start_folder(home, atlas.path / "api"), said.append)
     await unseen.look(board)

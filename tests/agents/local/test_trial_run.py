@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.checks.result import CheckStatus
-from cluster.agents.home import home_of
+from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode, SetupFailed
 from cluster.agents.local.trial_run import Progress, trial_run
 from cluster.agents.workspace.factory import Workspaces
@@ -23,7 +23,7 @@ def atlas(tmp_path, monkeypatch):
 
 async def trial(atlas, **rules):
     root = atlas.path.parent / "spaces"
-    workspaces = Workspaces(await home_of(atlas.path), SystemClock(), SandboxMode.OFF, root=root)
+    workspaces = Workspaces(await find_home(atlas.path), SystemClock(), SandboxMode.OFF, root=root)
     try:
         return await trial_run(workspaces, atlas.git("rev-parse", "HEAD"), TaskRules("main", **rules), 60, Progress())
     finally:

@@ -15,8 +15,8 @@ from cluster.agents.evidence.checker import GitChecker
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.git.branches import Branches
-from cluster.agents.home import home_of
-from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
+from cluster.agents.home import find_home
+from cluster.agents.interfaces import AgentIdentity, RepositoryError, SandboxMode
 from cluster.agents.mcp.session import LEASE_SECONDS, Session
 from cluster.agents.mcp.tools import NotDone, Tools
 from cluster.agents.runner import connection
@@ -49,10 +49,10 @@ class Team:
 
     async def tools(self, signer: str) -> Tools:
         client, clock = await self._stack.enter_async_context(sdk(self.world, signer, SystemEntropy())), SystemClock()
-        repository = GitRepository(Workspaces(await home_of(self.repository.path), clock, SandboxMode.OFF))
+        repository = GitRepository(Workspaces(await find_home(self.repository.path), clock, SandboxMode.OFF))
         examiner = Examiner(GitChecker(repository._workspaces, 60), EvidenceMode.OFF)
         connection = Connection(client, PROJECT, clock, LEASE_SECONDS)
-        session = Session(Identity(signer, signer), connection, repository, examiner)
+        session = Session(AgentIdentity(signer, signer), connection, repository, examiner)
         self.sessions[signer] = session
 
         async def get() -> Session:

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.git.branches import RECORDED, Branches
-from cluster.agents.home import home_of
+from cluster.agents.git.branches import RECORDED_TARGET_REF, Branches
+from cluster.agents.home import find_home
 from cluster.agents.merge_queue.broken_target import REPAIRS_AGAIN_SECONDS
 from cluster.agents.merger import Merger
 from cluster.agents.merging.recorded_checks import AGAIN_SECONDS
@@ -338,7 +338,7 @@ async def test_agents_begin_on_the_newest_commits_of_the_people(story: Story) ->
     await story.rules()
     await story.work("parser", {"parser": "text"})
     await story.merge()
-    home, rules = await home_of(story.atlas.path), (await story.board("pam").read()).rules
+    home, rules = await find_home(story.atlas.path), (await story.board("pam").read()).rules
     assert await takeover(home, rules) == (2, f"git merge {TARGET}")
     story.atlas.commit({"mine": "text"})
     await story.merge()
@@ -402,7 +402,7 @@ async def test_a_base_branch_that_is_gone_is_named_once(story: Story) -> None:
     await merger.catch_up()
     (said,) = story.said
     assert said.startswith("there is no branch main any more") and said.endswith("`swoosh up --base trunk`")
-    home, rules = await home_of(story.atlas.path), (await story.board("pam").read()).rules
+    home, rules = await find_home(story.atlas.path), (await story.board("pam").read()).rules
     assert (await takeover(home, rules)).command == f"git merge {TARGET}"
 
 
@@ -414,7 +414,9 @@ async def test_a_helper_tells_of_each_task_that_it_merges_or_sends_back(story: S
     for name in ("first", "second"):
         await story.work(name, {"readme": name})
     board = _SharedStreamBoard(story.board("pam").client, PROJECT, story.clock, story.say)
-    await Merger(board, GitMergeRepository(await home_of(story.atlas.path), story.clock), story.clock, print).catch_up()
+    await Merger(
+        board, GitMergeRepository(await find_home(story.atlas.path), story.clock), story.clock, print
+    ).catch_up()
     merged, sent_back = story.said
     assert "first is merged as" in merged and "second is open again: the work conflicts" in sent_back
 
@@ -422,8 +424,8 @@ async def test_a_helper_tells_of_each_task_that_it_merges_or_sends_back(story: S
 async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) -> None:
     await story.rules("true")
     board = story.board("pam")
-    home = await home_of(story.atlas.path)
-    story.atlas.git("worktree", "add", "--quiet", "--detach", str(home.worktrees / "merge-of-an-old-version"))
+    home = await find_home(story.atlas.path)
+    story.atlas.git("worktree", "add", "--quiet", "--detach", str(home.cache_folder / "merge-of-an-old-version"))
     running = asyncio.ensure_future(Merger(board, GitMergeRepository(home, story.clock), story.clock, story.say).run())
     for name in ("first", "second"):
         await story.work(name, {name: "text"})
@@ -439,4 +441,7 @@ async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) ->
         each.cancel()
     await asyncio.wait([waiting, running])
     assert list(story.atlas.path.parent.rglob("readme")) == [story.atlas.path / "readme"]
-    assert story.atlas.git("for-each-ref", "--format=%(refname)", "refs/swoosh").split() == [RECEIPTS_REF, RECORDED]
+    assert story.atlas.git("for-each-ref", "--format=%(refname)", "refs/swoosh").split() == [
+        RECEIPTS_REF,
+        RECORDED_TARGET_REF,
+    ]

@@ -9,9 +9,9 @@ from chaos.simulation.agents.git import CHANGELOG, Objects
 from chaos.simulation.agents.merge_repository import PERSON, FakeMergeRepository
 from chaos.simulation.agents.repository import Clone
 from cluster.agents.checks.result import CheckResult, CheckStatus
-from cluster.agents.home import home_of
-from cluster.agents.interfaces import RemoteAway, RepositoryError
-from cluster.agents.merging.interfaces import Conflict
+from cluster.agents.home import find_home
+from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
+from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.commits.model import Committer
 from cluster.runtime.clock import SystemClock
@@ -37,7 +37,7 @@ class Real:
             top = self.folder / f"clone-{len(self.clones)}"
             self.shared.git("clone", "--quiet", "--no-local", "--config", "swoosh.remote=origin", ".", str(top))
         self.clones.append(top)
-        home = await home_of(top)
+        home = await find_home(top)
         home.folder.mkdir(exist_ok=True)
         return GitMergeRepository(home, SystemClock())
 
@@ -99,7 +99,7 @@ def world(request, tmp_path, monkeypatch):
 async def repository(world):
     """The user's own repository, reserved for a merger."""
     repository = await world.machine(local=True)
-    async with repository.reserved():
+    async with repository.reserve():
         yield repository
 
 
@@ -109,9 +109,9 @@ def change(world, parent, files):
 
 async def test_one_merger_at_a_time_reserves_a_repository(world):
     repository = await world.machine(local=True)
-    async with repository.reserved() as first, repository.reserved() as second:
+    async with repository.reserve() as first, repository.reserve() as second:
         assert (first, second) == (True, False)
-    async with repository.reserved() as again:
+    async with repository.reserve() as again:
         assert again
 
 
@@ -120,7 +120,7 @@ async def test_a_branch_moves_only_from_where_it_was_seen(world, local):
     repository = await world.machine(local=local)
     tree = await repository.tree(world.first)
     one, other = [await repository.commit(tree, [world.first], f"{each}\n") for each in ("one", "other")]
-    assert (repository.is_remote, await repository.main()) == (not local, "main")
+    assert (repository.is_remote, await repository.default_branch()) == (not local, "main")
     assert await repository.move(TARGET, one, "")
     assert not await repository.move(TARGET, other, "")
     assert not await repository.move(TARGET, other, world.first)
@@ -139,7 +139,7 @@ async def test_a_branch_is_deleted_only_from_where_it_was_seen_and_changed_files
 
 
 async def test_a_branch_that_is_checked_out_does_not_move(world, repository):
-    assert await repository.checked_out("main") and not await repository.checked_out(TARGET)
+    assert await repository.find_checkout("main") and not await repository.find_checkout(TARGET)
     assert not await repository.move("main", change(world, world.first, {"new": "text\n"}), world.first)
 
 
@@ -150,13 +150,13 @@ async def test_a_clone_has_only_what_it_has_fetched(world):
     assert repository.machine != other.machine
     with pytest.raises(RepositoryError):
         await repository.tree(submission)
-    assert await repository.has(submission, "swoosh/tasks/t")
-    assert await repository.has(rewound, "swoosh/tasks/absent")
-    assert not await repository.has("1" * 40)
+    assert await repository.fetch_if_missing(submission, "swoosh/tasks/t")
+    assert await repository.fetch_if_missing(rewound, "swoosh/tasks/absent")
+    assert not await repository.fetch_if_missing("1" * 40)
     world.lose_remote()
-    assert await repository.has(submission)
-    for call in (repository.has(later), repository.tips(TARGET)):
-        with pytest.raises(RemoteAway):
+    assert await repository.fetch_if_missing(submission)
+    for call in (repository.fetch_if_missing(later), repository.tips(TARGET)):
+        with pytest.raises(RemoteUnavailable):
             await call
 
 
@@ -165,7 +165,7 @@ async def test_only_the_merged_branches_of_a_task_are_forgotten(world, repositor
     branches = {"swoosh/tasks/t": merged, "swoosh/kept/t/1": other, "swoosh/tasks/u": merged}
     for branch, commit in branches.items():
         world.point(branch, commit)
-    await repository.forget(["t"], merged)
+    await repository.delete_merged_branches(["t"], merged)
     assert set(await repository.tips(*branches)) == {"swoosh/kept/t/1", "swoosh/tasks/u"}
 
 
@@ -196,8 +196,8 @@ async def test_history_follows_first_parents_and_can_be_narrowed(world, reposito
     assert (made.tree, made.parents, made.message, made.task) == (merged.tree, (ours, side), message, "t")
     assert (made.committer, last.committer) == (Committer.MERGER, Committer.PERSON)
     assert await repository.contains(tip, side) and not await repository.contains(ours, side)
-    assert await repository.shared_beyond(tip, [side], [ours])
-    assert not await repository.shared_beyond(ours, [side], [first])
+    assert await repository.find_merge_bases_outside(tip, [side], [ours])
+    assert not await repository.find_merge_bases_outside(ours, [side], [first])
 
 
 async def test_a_merge_has_the_changes_since_the_merge_base_and_moves_no_branch(world, repository):
@@ -223,8 +223,8 @@ async def test_additions_to_one_file_conflict_unless_it_is_the_changelog(world, 
     def adding(path):
         return [change(world, world.first, {path: f"{FILES[path]}- {entry}\n"}) for entry in ("ours", "theirs")]
 
-    assert await repository.merge(*adding("story"), RULES) == Conflict(("story",))
-    assert await repository.merge(world.first, world.commit({"a": "text\n"}), RULES) == Conflict(())
+    assert await repository.merge(*adding("story"), RULES) == MergeConflict(("story",))
+    assert await repository.merge(world.first, world.commit({"a": "text\n"}), RULES) == MergeConflict(())
     merged = await repository.merge(*adding(CHANGELOG), RULES)
     assert world.files(merged.commit)[CHANGELOG] == f"{FILES[CHANGELOG]}- ours\n- theirs\n"
 

@@ -9,7 +9,7 @@ import zipfile
 
 import pytest
 
-from cluster.agents.merging.interfaces import Conflict
+from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerges
 from tests.helpers.workspaces import COMMIT, RULES, user
 
@@ -69,7 +69,7 @@ async def test_the_tool_resolves_merges_and_picks_and_keeps_pinned_versions(user
     async with TrialMerges(await user.workspaces()) as merges:
         merged = await merges.merge(ours, theirs, RULES)
         assert (locked(user, merged), merged.resolved) == (["old1", "one1", "two1"], ("uv.lock",))
-        assert await merges.apply("main", ours, merged.commit, RULES) == Conflict(("uv.lock",))
+        assert await merges.apply("main", ours, merged.commit, RULES) == MergeConflict(("uv.lock",))
         alone = await merges.apply("main", ours, merged.commit, RULES, runs_tools=True)
         assert locked(user, alone) == ["old1", "two1"]
         publish(user, "two", 2)
@@ -86,9 +86,9 @@ async def test_an_upgrade_is_never_dropped_and_a_failing_tool_leaves_the_conflic
         for sides in ((added, upgrades[0]), (upgrades[0], added)):
             merged = await merges.merge(*sides, RULES)
             assert merged.resolved and locked(user, merged) == ["old2", "one1"]
-        assert await merges.merge(*upgrades, RULES) == Conflict(("uv.lock",))
+        assert await merges.merge(*upgrades, RULES) == MergeConflict(("uv.lock",))
         user.sh("rm ../two-*.whl")
-        assert await merges.merge(added, other, RULES) == Conflict(("uv.lock",))
+        assert await merges.merge(added, other, RULES) == MergeConflict(("uv.lock",))
 
 
 @pytest.mark.extended
@@ -104,4 +104,4 @@ async def test_an_upgrade_stays_if_its_task_also_adds_a_dependency(user):
             assert locked(user, await merges.merge(*sides, RULES)) == ["old2", "one1", "two1"]
         taken = await merges.apply(added, "main", upgraded, RULES, runs_tools=True)
         assert locked(user, taken) == ["old2", "one1", "two1"]
-        assert await merges.merge(upgraded, further, RULES) == Conflict(("uv.lock",))
+        assert await merges.merge(upgraded, further, RULES) == MergeConflict(("uv.lock",))

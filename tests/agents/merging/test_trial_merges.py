@@ -3,8 +3,8 @@
 import pytest
 
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.interfaces import RemoteAway, RepositoryError
-from cluster.agents.merging.interfaces import Conflict
+from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
+from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.policy.commits.model import Committer
 from tests.helpers.trial_merges import merge, repository_of, sides
 from tests.helpers.workspaces import COMMIT, RULES, User, user
@@ -16,7 +16,7 @@ AS_MERGER = "git -c user.email=swoosh@swoosh.invalid"
 
 @pytest.fixture(params=["without a checkout", "old git"])
 def any_git(request, monkeypatch):
-    answer = Git.answer
+    answer = Git.run_test
 
     async def old(git, *words):
         if "merge-tree" in words:
@@ -24,7 +24,7 @@ def any_git(request, monkeypatch):
         return await answer(git, *words)
 
     if request.param == "old git":
-        monkeypatch.setattr(Git, "answer", old)
+        monkeypatch.setattr(Git, "run_test", old)
 
 
 async def test_changelogs_are_merged_and_the_users_files_stay(tmp_path, monkeypatch, any_git):
@@ -46,7 +46,7 @@ async def test_no_setting_of_the_user_resolves_a_conflict(user, any_git):
         "git config pull.twohead ours; git config branch.HEAD.mergeOptions -Xours; git config merge.default union; "
         "git config merge.directoryRenames true; echo '* merge=union' > ~/all; git config core.attributesFile ~/all"
     )
-    assert await merge(user, *commits) == Conflict(("history.py", "new/b", "readme", "x"))
+    assert await merge(user, *commits) == MergeConflict(("history.py", "new/b", "readme", "x"))
 
 
 async def test_the_repositorys_drivers_are_used_and_leave_nothing_for_the_next_merge(user):
@@ -55,7 +55,7 @@ async def test_the_repositorys_drivers_are_used_and_leave_nothing_for_the_next_m
     commits = sides(user, "echo b >> readme", "echo a >> readme", before)
     user.sh("git config merge.sorted.driver 'sh sort.sh %A %B'")
     repository = await repository_of(user)
-    async with repository.reserved():
+    async with repository.reserve():
         for _ in range(2):
             assert user.sh(f"git show {(await repository.merge(*commits, RULES)).tree}:readme") == "a\nb\nhello"
     assert not list(user.home_folder.glob("swoosh-workspaces/*/*/*"))
@@ -63,12 +63,12 @@ async def test_the_repositorys_drivers_are_used_and_leave_nothing_for_the_next_m
 
 async def test_a_merge_attribute_leaves_a_changelog_to_git(user):
     commits = sides(user, "echo a >> NEWS", "echo b >> NEWS", "echo 'NEWS merge=text' > .gitattributes")
-    assert await merge(user, *commits) == Conflict(("NEWS",))
+    assert await merge(user, *commits) == MergeConflict(("NEWS",))
 
 
 async def test_unrelated_and_contained_commits(user, any_git):
     ours, _ = sides(user, "touch a", "touch b")
-    assert await merge(user, ours, user.sh("git commit-tree -m other main^{tree}")) == Conflict(())
+    assert await merge(user, ours, user.sh("git commit-tree -m other main^{tree}")) == MergeConflict(())
     assert (await merge(user, ours, user.sh("git rev-parse main"))).tree == user.sh(f"git rev-parse {ours}^{{tree}}")
 
 
@@ -130,7 +130,7 @@ async def test_only_merged_branches_are_forgotten(user, shared):
     if shared:
         user.sh("git clone -q -c swoosh.remote=origin . ../clone")
         user.top = user.folder / "clone"
-    await (await repository_of(user)).forget(["a", "b"], merged)
+    await (await repository_of(user)).delete_merged_branches(["a", "b"], merged)
     user.top = atlas
     assert set(user.branches()) == {"swoosh/kept/a/2", "swoosh/tasks/b", "swoosh/tasks/c"}
 
@@ -145,7 +145,7 @@ async def test_former_commits_follow_the_reflog(user):
 async def test_a_commit_is_missing_only_if_the_remote_says_so(user):
     user.sh("git init -q --bare ../shared; git remote add origin ../shared; git config swoosh.remote origin")
     repository = await repository_of(user)
-    assert not await repository.has("1" * 40)
+    assert not await repository.fetch_if_missing("1" * 40)
     user.sh("mv ../shared ../away")
-    with pytest.raises(RemoteAway):
-        await repository.has("1" * 40)
+    with pytest.raises(RemoteUnavailable):
+        await repository.fetch_if_missing("1" * 40)

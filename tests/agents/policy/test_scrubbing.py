@@ -57,7 +57,7 @@ def test_values_of_secret_variables_and_tokens_of_the_repository_go(tmp_path, mo
         monkeypatch.setenv(name, value)
     (tmp_path / "page-token").write_text("of-the-page")
     (tmp_path / "read").write_text("of-the-cluster\n")
-    (tmp_path / "cluster.toml").write_bytes(Membership(token_file="read").toml())
+    (tmp_path / "cluster.toml").write_bytes(Membership(token_file="read").to_toml())
     scrubber = scrubber_for(tmp_path / "logs")
     for value in ("plain-words-only", "lines of it are long", "/not/a/path", "in-an-address"):
         assert scrubber.scrub(f"<{value}>") == "<[REDACTED]>"

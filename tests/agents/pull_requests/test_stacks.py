@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.interfaces import DependenciesUnfit
+from cluster.agents.interfaces import UnusableDependencies
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.revert.reverter import Reverter
@@ -181,7 +181,7 @@ async def test_a_task_whose_dependencies_conflict_waits_for_a_merge(team):
     await plan(team, lexer=[], both=["parser", "lexer"])
     await team.deliver({"readme": "parser\n"})
     await team.deliver({"readme": "lexer\n"}, "lexer")
-    with pytest.raises(DependenciesUnfit, match=r"work on lexer conflicts .* in readme"):
+    with pytest.raises(UnusableDependencies, match=r"work on lexer conflicts .* in readme"):
         await team.attempt("both")
 
 

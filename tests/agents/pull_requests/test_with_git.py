@@ -6,7 +6,7 @@ from textwrap import dedent
 
 import pytest
 
-from cluster.agents.interfaces import MergeMissing, Refusal, Shell
+from cluster.agents.interfaces import GateRefusal, MergeMissing, ShellAccess
 from cluster.agents.merging import pull_request_commits
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.inert_text import BREAK
@@ -33,7 +33,7 @@ async def test_rework_reaches_the_request_only_once_it_is_accepted(team):
     first = request.head
     await team.send_back(request)
     attempt = await team.attempt()
-    assert (read(attempt, "parser"), attempt.workspace.resumed.others) == ("first\n", ())
+    assert (read(attempt, "parser"), attempt.workspace.resumed.other_branches) == ("first\n", ())
     (attempt.workspace.folder / "parser").write_text("half done\n")
     await attempt.publish(await attempt.save())
     second = await team.hand_in(attempt, {"parser": "second\n"}, approve=False)
@@ -60,7 +60,9 @@ async def test_the_next_attempt_has_the_commits_of_people_and_its_own_rework(tea
     team.push("main", {"news": "text\n"})
     attempt = await team.attempt()
     assert read(attempt, "parser") == reworked.replace("line 9", "by Grace")
-    assert "people have pushed" in prompts.work("parser", attempt.board, attempt.workspace.resumed, Shell.ANY).text
+    assert (
+        "people have pushed" in prompts.work("parser", attempt.board, attempt.workspace.resumed, ShellAccess.ANY).text
+    )
     final = reworked.replace("line 9", "by Grace, and the agent")
     await team.hand_in(attempt, {"parser": final})
     await team.help()
@@ -100,7 +102,7 @@ async def test_a_later_task_begins_on_the_squashed_merge_and_without_unpushed_co
     assert attempt.workspace.base == merged
     team.atlas.git("-C", str(attempt.workspace.folder), "merge", "--no-edit", private)
     refusal = await attempt.inspect(await attempt.save(), "Describe it")
-    assert isinstance(refusal, Refusal)
+    assert isinstance(refusal, GateRefusal)
     assert "which is not pushed" in refusal.reasons[0]
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from chaos.workload.merges import write_merges
 from chaos.workload.receipts import KEYS, identity, message, receipt
-from cluster.agents.git.change_id import fingerprints
+from cluster.agents.git.change_id import compute_fingerprints
 from cluster.agents.git.command import Git
 from cluster.agents.policy.commits.change_trailer import ChangeName
 from cluster.agents.receipts.change_format import signed_receipt
@@ -120,7 +120,7 @@ async def test_what_cannot_be_verified_fails_only_a_strict_audit(user, tasks):
 @pytest.mark.parametrize(("named", "code"), [("stranger", "unknown_key"), ("admin", "altered")])
 async def test_only_a_trusted_signature_gives_a_change_a_receipt(user, tasks, named, code):
     commit_as(user, tasks, "touch other", "one")
-    changes = await fingerprints(Git(user.top), [user.sh("git rev-parse HEAD~ HEAD").split()])
+    changes = await compute_fingerprints(Git(user.top), [user.sh("git rev-parse HEAD~ HEAD").split()])
     merge = (await read_history(user.top, ["swoosh/merged"])).commits[tasks["one"].merged]
     wrong = signed_receipt(merge, changes, (identity(named, "admin", None),), KEYS["stranger"].sign_statement)
     await ReceiptStore(user.top).add([wrong, wrong[:-9], b""])

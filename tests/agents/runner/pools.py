@@ -6,7 +6,7 @@ from functools import partial
 from types import SimpleNamespace
 
 from chaos.workload.steer import drive
-from cluster.agents.interfaces import Identity
+from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.runner.pool import Agent, Options, Pool, Result
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.together import end_all
@@ -62,7 +62,7 @@ def takers(size, said, shortage=None, once=True, world=None, shared=None):
     launcher = SimpleNamespace(name="ada")
     pool = Pool(launcher, repository, Options(once=once), Hasty(), no_pauses, said.append, shared=shared, examiner=None)
     client = sdk(world or new_world(20), "alice")
-    return [Taker(Identity("ada", f"ada-{place}"), client, PROJECT, pool) for place in range(size)]
+    return [Taker(AgentIdentity("ada", f"ada-{place}"), client, PROJECT, pool) for place in range(size)]
 
 
 @asynccontextmanager

@@ -5,7 +5,7 @@ from itertools import cycle, islice
 import pytest
 
 from chaos.workload.steer import drive
-from cluster.agents.interfaces import Identity, Submission
+from cluster.agents.interfaces import AgentIdentity, Submission
 from cluster.agents.policy.attempts import supervision
 from cluster.agents.policy.scheduling.outages import ATTEMPTS_MIN, LASTING_MS, lasting_outage
 from cluster.agents.policy.scheduling.review_limits import WITHOUT_VERDICT_MAX
@@ -48,7 +48,7 @@ class Project:
         )
 
     async def claim(self):
-        return await Attempt.claim(Identity("alice", "alice"), self.alice, None, "parser")
+        return await Attempt.claim(AgentIdentity("alice", "alice"), self.alice, None, "parser")
 
     async def submit(self):
         attempt = await self.claim()
@@ -64,7 +64,9 @@ class Project:
             await (await self.claim()).end(ending)
 
     async def review(self, ending):
-        await record(self.bob, Identity("bob", "bob"), "parser", AttemptRole.REVIEW, 0, ending, Report(1, wrote=False))
+        await record(
+            self.bob, AgentIdentity("bob", "bob"), "parser", AttemptRole.REVIEW, 0, ending, Report(1, wrote=False)
+        )
 
     async def needs(self):
         return list(Needs(Source(PROJECT, await self.person.snapshot(), self.world.solo.now_ms)))

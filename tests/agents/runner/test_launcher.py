@@ -10,7 +10,7 @@ from cluster.agents import process
 from cluster.agents.adapters.claude import Claude
 from cluster.agents.adapters.opencode import OpenCode
 from cluster.agents.adapters.plain import Plain
-from cluster.agents.interfaces import Identity
+from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.policy.runs import Stop
 from cluster.agents.runner.launcher import ARGUMENT_BYTES_MAX, ProcessLauncher
 from cluster.agents.transcripts import files
@@ -25,7 +25,7 @@ from tests.helpers.launching import Folder, entries, job, until
 def workspace(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("CLAUDE_CONFIG_DIR", raising=False)
-    monkeypatch.setattr(process, "LOOK_SECONDS", 0.01)
+    monkeypatch.setattr(process, "POLL_SECONDS", 0.01)
     return Folder(tmp_path)
 
 
@@ -50,7 +50,7 @@ async def test_a_command_gets_the_prompt_and_the_variables(workspace):
     script = (
         'cat - "$SWOOSH_TASK_FILE"; echo "$SWOOSH_TASK|$SWOOSH_TASK_ID|$SWOOSH_TASK_TITLE|$SWOOSH_ROLE|$SWOOSH_AGENT"'
     )
-    about = job(role=AttemptRole.REVIEW, agent=Identity("ada-1", "ada-1-kiel"), prompt="Ü\n")
+    about = job(role=AttemptRole.REVIEW, agent=AgentIdentity("ada-1", "ada-1-kiel"), prompt="Ü\n")
     execution = prepare(workspace, sh(script), about)
     run = await execution.run()
     assert run.reply == "Ü\nÜ\nÜ\n|note|Write a note|review|ada-1-kiel\n"
@@ -79,7 +79,7 @@ async def test_attachments_are_never_written_through_a_link(workspace, tmp_path)
 
 async def test_the_command_inherits_the_lock_of_its_agent(workspace, tmp_path):
     with (tmp_path / "lock").open("w") as lock:
-        about = job(agent=Identity("ada-1", "ada-1", lock=lock.fileno()))
+        about = job(agent=AgentIdentity("ada-1", "ada-1", lock=lock.fileno()))
         assert (await prepare(workspace, sh(f"test -e /dev/fd/{lock.fileno()}"), about).run()).exit.succeeded
 
 

@@ -5,7 +5,7 @@ from itertools import count
 
 import pytest
 
-from cluster.agents.interfaces import Identity
+from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.policy.attempts.availability import ERRORS_UNTIL_BLAMED
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner.idle import IDLE_SECONDS, IdleAgents
@@ -40,7 +40,7 @@ async def test_agents_wait_for_memory_and_a_review_goes_first(tmp_path):
     class Judge(Taker):
         role = AttemptRole.REVIEW
 
-    judge = Judge(Identity("bob", "bob"), first.connection.board.client, PROJECT, first.pool)
+    judge = Judge(AgentIdentity("bob", "bob"), first.connection.board.client, PROJECT, first.pool)
     async with running([first]):
         await until(lambda: first.got)
         async with running([second, judge]):

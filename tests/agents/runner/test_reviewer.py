@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from cluster.agents.git.command import AGENTS_AT
-from cluster.agents.interfaces import Identity, RepositoryError
+from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
+from cluster.agents.interfaces import AgentIdentity, RepositoryError
 from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.workspace.workspace import GitWorkspace
@@ -91,7 +91,7 @@ async def test_a_submission_without_a_verdict_is_left_to_a_person(story, monkeyp
 
 async def test_reviewers_with_the_same_command_do_not_repeat_a_review_without_a_verdict(story):
     async with story.agent("bob", "echo 'QUESTION: Is that wanted?'", kind=Reviewer, once=True) as bob:
-        carol = Reviewer(Identity("carol", "carol"), sdk(story.world, "carol", SystemEntropy()), PROJECT, bob.pool)
+        carol = Reviewer(AgentIdentity("carol", "carol"), sdk(story.world, "carol", SystemEntropy()), PROJECT, bob.pool)
         assert carol.wanted(await story.board().read()) == ["parser"]
         await bob.run()
         assert carol.wanted(await story.board().read()) == []
@@ -150,7 +150,7 @@ async def test_after_an_unclear_verdict_an_exit_code_does_not_approve_the_same_s
 async def test_an_invited_reviewer_knows_its_commits_by_its_name_on_the_board(story, author, state):
     """Another machine had the name bob first. The board does not know that a commit was taken from another task."""
     await story.add("docs")
-    who = f"GIT_AUTHOR_EMAIL={author}{AGENTS_AT} GIT_COMMITTER_EMAIL={author}{AGENTS_AT}"
+    who = f"GIT_AUTHOR_EMAIL={author}{AGENT_EMAIL_SUFFIX} GIT_COMMITTER_EMAIL={author}{AGENT_EMAIL_SUFFIX}"
     assert await story.run("alice", f"echo x > docs; git add docs; {who} git commit -qm 'Write the docs'")
     async with story.agent("bob", "true", kind=Reviewer) as agent:
         agent.identity = replace(agent.identity, public_name="bob-laptop")

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.interfaces import Shell
+from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.attempts import supervision
 from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
 from cluster.agents.runner import attempt, pool, supervisor, worker
@@ -65,7 +65,7 @@ class Puppets:
         self.next = self.started.get
 
     def shell(self, check, *, is_untrusted):
-        return Shell.ANY
+        return ShellAccess.ANY
 
     def prepare(self, job, workspace):
         self.started.put_nowait(puppet := Puppet(job, workspace))

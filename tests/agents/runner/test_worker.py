@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from chaos.workload.solo import Solo
-from cluster.agents.interfaces import RepositoryError, Shell
+from cluster.agents.interfaces import RepositoryError, ShellAccess
 from cluster.agents.policy.attempts import availability
 from cluster.agents.runner import connection, prompts
-from cluster.agents.steps import FORBIDDEN
+from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
 from cluster.agents.workspace.repository import GitRepository
 from cluster.config import packaged_chart
 from cluster.runtime.backoff import Backoff
@@ -164,7 +164,7 @@ async def test_a_task_for_which_those_before_it_have_left_nothing_is_reviewed_wi
     assert await story.run("bob", "grep -q COMPLETE && echo They pass. && echo COMPLETE")
     task = await story.task("verify")
     assert (task.state, task.commit, task.evidence, task.failures) == ("DONE", "", f"unchanged:{story.base}", 1)
-    assert "It has changed nothing" in prompts.review(task, None, TaskRules(), Shell.NONE).text
+    assert "It has changed nothing" in prompts.review(task, None, TaskRules(), ShellAccess.NONE).text
     sure(await story.board().judge("verify", task.evidence, "approve"))
     assert (await story.task("verify")).is_finished
 
@@ -214,9 +214,9 @@ async def test_text_that_the_nodes_forbid_costs_no_task(story):
     await story.add("parser")
     story.world.forbidden = "ACME"
     assert not await story.run("alice", "echo half > half; echo ACME-1; exit 1")
-    assert (await story.task("parser")).reasons == (FORBIDDEN,)
+    assert (await story.task("parser")).reasons == (FORBIDDEN_TEXT_PLACEHOLDER,)
     assert await story.run("alice", "echo ACME-1 | tee parser.py")
-    assert (await story.task("parser")).note == FORBIDDEN
+    assert (await story.task("parser")).note == FORBIDDEN_TEXT_PLACEHOLDER
     assert await story.review("bob", "echo REJECT: ACME-1")
     assert (await story.task("parser")).state == "OPEN"
 
@@ -412,7 +412,7 @@ async def test_a_held_submission_stays_held_if_its_text_is_forbidden(story):
     story.world.forbidden = "ACME"
     assert await story.run("alice", "echo ACME-1 | tee check")
     task = await story.task("parser")
-    assert (task.state, task.holds) == ("DONE", (FORBIDDEN,))
+    assert (task.state, task.holds) == ("DONE", (FORBIDDEN_TEXT_PLACEHOLDER,))
 
 
 async def test_an_agent_whose_only_work_is_stashed_counts_as_an_author(story):

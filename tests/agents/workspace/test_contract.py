@@ -11,8 +11,15 @@ import pytest
 
 from chaos.simulation.agents.git import Link, Objects
 from chaos.simulation.agents.repository import Clone, FakeRepository
-from cluster.agents.home import home_of
-from cluster.agents.interfaces import Identity, Refusal, RemoteAway, SandboxMode, SetupFailed, Submission
+from cluster.agents.home import find_home
+from cluster.agents.interfaces import (
+    AgentIdentity,
+    GateRefusal,
+    RemoteUnavailable,
+    SandboxMode,
+    SetupFailed,
+    Submission,
+)
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
@@ -21,7 +28,7 @@ from tests.helpers import gits
 
 RULES = TaskRules(base="main", target="swoosh/merged")
 FILES = {".gitignore": "data/\n", "story": "once\n"}
-ADA, BOB = Identity("ada", "ada"), Identity("bob", "bob")
+ADA, BOB = AgentIdentity("ada", "ada"), AgentIdentity("bob", "bob")
 BRANCH = "swoosh/tasks/t"
 
 
@@ -41,7 +48,7 @@ class Real:
         self.clones.append(top)
         (top / "data").mkdir()
         (top / "data" / "results").write_text("the only copy\n")
-        home = await home_of(top)
+        home = await find_home(top)
         home.folder.mkdir(exist_ok=True)
         return GitRepository(Workspaces(home, SystemClock(), SandboxMode.OFF))
 
@@ -177,7 +184,7 @@ async def test_an_untouched_workspace_has_nothing_to_save_submit_or_publish(worl
     assert workspace.resumed is None
     assert not saved.changed
     assert saved.snapshot == saved.head == saved.base == workspace.base == before["main"]
-    assert isinstance(await repository.gate(ADA, "t", saved, "Title", RULES), Refusal)
+    assert isinstance(await repository.gate(ADA, "t", saved, "Title", RULES), GateRefusal)
     assert await repository.publish("t", saved, None, owner=True) is None
     assert world.branches() == before
 
@@ -275,7 +282,7 @@ async def test_what_an_agent_writes_after_its_submission_is_the_newer_work(world
         await repository.publish("t", saved, again, owner=again is not None)
         await workspace.remove()
     later = await repository.open(BOB, "t", 2, RULES)
-    assert (world.read(later, "new"), later.resumed.others) == ("whole\n", ())
+    assert (world.read(later, "new"), later.resumed.other_branches) == ("whole\n", ())
 
 
 async def test_work_in_the_workspace_of_a_frozen_agent_is_resumed(world):
@@ -347,9 +354,9 @@ async def test_calls_that_need_the_remote_say_that_it_is_away(world):
     repository = await world.machine()
     _, saved = await attempt(world, repository, {"new": "text\n"})
     world.lose_remote()
-    with pytest.raises(RemoteAway):
+    with pytest.raises(RemoteUnavailable):
         await repository.publish("t", saved, None, owner=True)
-    with pytest.raises(RemoteAway):
+    with pytest.raises(RemoteUnavailable):
         await repository.open(BOB, "u", 1, RULES)
 
 

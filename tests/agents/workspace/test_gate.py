@@ -4,7 +4,7 @@ import tracemalloc
 
 import pytest
 
-from cluster.agents.interfaces import Saved
+from cluster.agents.interfaces import SavedWork
 from cluster.agents.policy.submissions.gate_rules import LARGE_BYTES, NO_COMMON_HISTORY, NOTHING_CHANGED
 from cluster.agents.workspace import gate_facts
 from tests.helpers.gating import NO_UNTIDY, Story
@@ -103,7 +103,7 @@ async def test_work_on_an_older_commit_meets_the_hooks_of_the_base(story):
 async def test_what_cannot_be_submitted_is_refused(story):
     assert await story.refused("echo 1 > one; commit One; rm one") == NOTHING_CHANGED
     assert await story.refused("git switch -q --orphan new; echo 1 > one; commit One") == NO_COMMON_HISTORY
-    saved = Saved(story.base, story.base, story.base, story.base, True, problems=("a rebase is unfinished",))
+    saved = SavedWork(story.base, story.base, story.base, story.base, True, problems=("a rebase is unfinished",))
     assert await story.refused(saved) == "a rebase is unfinished"
 
 

@@ -8,8 +8,8 @@ import os
 
 import pytest
 
-from cluster.agents.checks.running import check
-from cluster.agents.interfaces import Identity, SandboxMode, SetupFailed, SetupInterrupted
+from cluster.agents.checks.running import run_check
+from cluster.agents.interfaces import AgentIdentity, SandboxMode, SetupFailed, SetupInterrupted
 from cluster.agents.local.cleaning.items import Use
 from cluster.agents.local.cleaning.removal import remove, survey
 from cluster.agents.local.trial_run import Progress, trial_run
@@ -69,13 +69,13 @@ async def test_a_copy_names_its_own_workspace_and_has_no_edit_of_an_agent(user, 
     assert inside(second, "echo second >readme; tool; cat .venv/link .venv/installed; git status --short").split(
         "\n"
     ) == [*("second", "second", "dependencies = []", " M readme")]
-    assert (await check(await user.workspaces(sandbox), "main", WITH_UV, 60)).passed
+    assert (await run_check(await user.workspaces(sandbox), "main", WITH_UV, 60)).passed
     assert runs(user) == 1
     assert (second.folder / ".venv" / "installed").stat().st_nlink == 1
 
 
 async def test_workspaces_that_start_together_run_the_setup_once(user):
-    await asyncio.gather(*(user.open(setup=SETUP, agent=Identity(name, name), task=name) for name in "abc"))
+    await asyncio.gather(*(user.open(setup=SETUP, agent=AgentIdentity(name, name), task=name) for name in "abc"))
     assert runs(user) == 1
 
 
@@ -91,7 +91,7 @@ async def test_the_setup_runs_again_only_for_other_inputs(user, monkeypatch):
         ("echo more >>parser.py", 5),
     ]:
         user.sh(f"{change}; {COMMIT} Change --allow-empty")
-        assert (await check(await user.workspaces(), "main", WITH_UV, 60)).passed
+        assert (await run_check(await user.workspaces(), "main", WITH_UV, 60)).passed
         assert runs(user) == count, change
     assert len(await kept(user)) == 2
 
@@ -137,7 +137,7 @@ async def test_a_setup_that_is_interrupted_is_no_failure_of_the_check(user, monk
         monkeypatch.setattr("cluster.agents.workspace.workspace.SETUP_SECONDS", 0.1)
     (user.home_folder / "trouble").write_text(trouble)
     with pytest.raises(SetupInterrupted, match=advice):
-        await check(await user.workspaces(), "main", WITH_UV, 60)
+        await run_check(await user.workspaces(), "main", WITH_UV, 60)
     assert not await kept(user)
 
 

@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from cluster.agents import names
-from cluster.agents.interfaces import RemoteAway, RepositoryError, SetupFailed, Submission
+from cluster.agents.interfaces import RemoteUnavailable, RepositoryError, SetupFailed, Submission
 from tests.helpers.workspaces import ADA, BOB, COMMIT, RULES, inside, user
 
 pytestmark = pytest.mark.system
@@ -77,7 +77,7 @@ async def test_the_work_of_a_frozen_agent_is_resumed_and_its_later_work_is_kept(
     late = await frozen.save()
     assert await repository.publish("parser", late, None, owner=False) == kept(late.snapshot)
     resumed = (await user.open()).resumed
-    assert (resumed.commit, resumed.others) == (mine.snapshot, (kept(late.snapshot),))
+    assert (resumed.commit, resumed.other_branches) == (mine.snapshot, (kept(late.snapshot),))
 
 
 async def test_a_snapshot_goes_before_a_stash_and_newer_work_before_the_tasks_branch(user):
@@ -86,7 +86,7 @@ async def test_a_snapshot_goes_before_a_stash_and_newer_work_before_the_tasks_br
     third = await user.attempt("echo x > most", owner=False)
     assert user.branches()[OWN] == second.snapshot
     resumed = (await user.open()).resumed
-    assert (resumed.commit, resumed.others) == (third.snapshot, (kept(first.strays[0]),))
+    assert (resumed.commit, resumed.other_branches) == (third.snapshot, (kept(first.strays[0]),))
 
 
 async def test_a_submission_replaces_the_branches_that_it_supersedes_and_no_others(user):
@@ -120,7 +120,7 @@ async def test_machines_share_their_work_through_a_remote(user):
     inside(workspace, "grep new parser.py; echo x > more")
     (user.folder / "hub").rename(user.folder / "away")
     more = await workspace.save()
-    with pytest.raises(RemoteAway):
+    with pytest.raises(RemoteUnavailable):
         await repository.publish("parser", more, None, owner=True)
     (left,) = await repository.recover([ADA])
     assert left.startswith(f"{workspace.folder} is left") and workspace.folder.exists()
@@ -149,7 +149,7 @@ async def test_what_a_killed_agent_has_left_is_saved_and_removed(user):
     review = await repository.open_review(ADA, "lexer", None, RULES)
     inside(left, "echo x > half")
     inside(review, "echo x > notes; rm -rf .git")
-    name = names.exactly((await user.home()).folder / "agents", "ada")
+    name = names.reserve_name((await user.home()).folder / "agents", "ada")
     assert await repository.recover([BOB]) == []
     assert left.folder.exists() and review.folder.exists(), "a program of that agent still runs"
     os.close(name.lock)
@@ -197,7 +197,7 @@ async def test_an_attempt_starts_whatever_became_of_an_earlier_folder(user):
 
 @pytest.mark.parametrize("in_checkout", [False, True])
 async def test_worktrees_of_the_released_version_are_saved_and_removed(user, in_checkout):
-    folder = (user.top / ".swoosh" if in_checkout else (await user.home()).worktrees / "agents") / "ada"
+    folder = (user.top / ".swoosh" if in_checkout else (await user.home()).cache_folder / "agents") / "ada"
     user.sh(f"for n in parser.1 idle.1 review-lexer-x; do git worktree add -q --detach {folder}/$n; done")
     user.sh(
         "for n in parser.1 idle.1; do git -C $n update-ref refs/worktree/begun HEAD; done; >review-lexer-x/x", folder

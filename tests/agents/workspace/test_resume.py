@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.interfaces import Refusal
+from cluster.agents.interfaces import GateRefusal
 from tests.helpers.workspaces import ADA, COMMIT, RULES, inside, user
 
 pytestmark = pytest.mark.system
@@ -81,7 +81,7 @@ async def test_the_gate_refuses_discarded_work_that_an_agent_fetches_back(user):
     repository, workspace = await reopened(user, discarded)
     inside(workspace, "git switch -qf swoosh/tasks/parser; echo 2 > own")
     refusal = await repository.gate(ADA, "parser", await workspace.save(), "Parse", RULES)
-    assert isinstance(refusal, Refusal) and discarded[:8] in refusal.reasons[0]
+    assert isinstance(refusal, GateRefusal) and discarded[:8] in refusal.reasons[0]
 
 
 async def test_entries_of_a_changelog_are_no_conflict_whatever_the_users_strategy(user):

@@ -10,8 +10,8 @@ import sys
 import pytest
 
 from cluster.agents import names
-from cluster.agents.home import Membership, cache_folder, home_of
-from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
+from cluster.agents.home import Membership, find_home, user_cache_folder
+from cluster.agents.interfaces import AgentIdentity, RepositoryError, SandboxMode
 from cluster.agents.local.background import exclusively
 from cluster.agents.local.moving import NewCluster, move
 from cluster.agents.page.address import token_of
@@ -57,7 +57,7 @@ async def test_an_agent_sees_no_key_of_a_cluster_that_a_repository_was_moved_to(
         return NewCluster("swoosh-servers", ("http://127.0.0.1:24101",))
 
     user.sh("git init -q ../other")
-    other, servers = await home_of(user.folder / "other"), user.home_folder / "servers"
+    other, servers = await find_home(user.folder / "other"), user.home_folder / "servers"
     other.join(Membership(("http://127.0.0.1:24111",), "other"), Key.generate())
     other.nodes_folder.mkdir()
     move(other, servers, make_cluster)
@@ -76,22 +76,26 @@ async def test_a_key_that_was_used_to_join_is_hidden_with_the_others_of_its_clus
 @both
 async def test_an_agent_sees_no_key_but_its_own_and_no_other_workspace(user, mode):
     user.sh("git init -q ../other; git init -q ../older; mkdir -p ~/.config/swoosh")
-    home, other, older = await user.home(), await home_of(user.folder / "other"), await home_of(user.folder / "older")
+    home, other, older = (
+        await user.home(),
+        await find_home(user.folder / "other"),
+        await find_home(user.folder / "older"),
+    )
     for each in (home, other, older):
         each.join(Membership(("http://127.0.0.1:24101",), "atlas"), Key.generate())
     with exclusively(other):  # as `swoosh up` does
         pass
-    (cache_folder() / "ports").mkdir()
-    (cache_folder() / "ports" / "8100").symlink_to(older.folder)
+    (user_cache_folder() / "ports").mkdir()
+    (user_cache_folder() / "ports" / "8100").symlink_to(older.folder)
     (user.home_folder / ".config/swoosh/work.toml").write_text('key = "~/admin.pem"\n')
-    home.key_file("ada").parent.mkdir()
-    for path in (home.key_file("ada"), home.key_file("bob"), user.home_folder / "admin.pem"):
+    home.agent_key_file("ada").parent.mkdir()
+    for path in (home.agent_key_file("ada"), home.agent_key_file("bob"), user.home_folder / "admin.pem"):
         path.write_bytes(Key.generate().pem())
-    bob = Identity("bob", "bob", home.key_file("bob"))
+    bob = AgentIdentity("bob", "bob", home.agent_key_file("bob"))
     await (await user.repository(root=user.top / ".swoosh")).open(bob, "docs", 1, RULES)
     await user.open(agent=bob, task="lexer")
     await (await user.repository(root=user.folder / "elsewhere")).open(bob, "tests", 1, RULES)
-    workspace = await user.open(mode, agent=Identity("ada", "ada", home.key_file("ada")))
+    workspace = await user.open(mode, agent=AgentIdentity("ada", "ada", home.agent_key_file("ada")))
     search = f"grep -rl 'PRIVATE KEY' {user.folder}"
     assert len(user.sh(search).splitlines()) == 10
     assert inside(workspace, search) == f"{workspace.folder}/.git/swoosh/key.pem"
@@ -152,7 +156,7 @@ async def test_strict_allows_only_named_paths_and_hides_credentials(user, monkey
 async def started(workspace, script, **options):
     command = workspace.command(("sh", "-c", script))
     process = await asyncio.create_subprocess_exec(
-        *command.words, cwd=command.folder, env=command.environment, stdout=subprocess.PIPE, start_new_session=True,
+        *command.arguments, cwd=command.folder, env=command.environment, stdout=subprocess.PIPE, start_new_session=True,
         **options,
     )  # fmt: skip
     assert await process.stdout.readline() == b"ready\n"
@@ -169,10 +173,10 @@ async def test_sigterm_reaches_the_command_and_its_exit_code_comes_back(user, mo
 
 
 async def test_the_command_keeps_the_agents_name_reserved(user):
-    name = names.exactly(user.folder, "ada")
+    name = names.reserve_name(user.folder, "ada")
     process = await started(await user.open(PROTECT), "echo ready; sleep 300", pass_fds=[name.lock])
     os.close(name.lock)
-    assert names.hold_name(user.folder, "ada") is None
+    assert names.try_lock_name(user.folder, "ada") is None
     os.killpg(process.pid, signal.SIGTERM)
     await process.communicate()
 
@@ -181,7 +185,7 @@ async def test_everything_dies_with_swoosh(user):
     command = (await user.open(PROTECT)).command(("sh", "-c", "trap '' TERM; setsid sleep 300 & echo ready; wait"))
     parent = "import subprocess, sys; subprocess.run(sys.argv[1:])"
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", parent, *command.words, cwd=command.folder, stdout=subprocess.PIPE
+        sys.executable, "-c", parent, *command.arguments, cwd=command.folder, stdout=subprocess.PIPE
     )
     assert await process.stdout.readline() == b"ready\n"
     process.kill()
@@ -198,7 +202,7 @@ async def test_a_program_may_have_any_name(user):
     workspace = await user.open(PROTECT)
     inside(workspace, "printf '#!/bin/sh\\necho $1' > a=b; chmod +x a=b")
     command = workspace.command(("./a=b", "c=d"))
-    assert subprocess.check_output(command.words, cwd=command.folder) == b"c=d\n"
+    assert subprocess.check_output(command.arguments, cwd=command.folder) == b"c=d\n"
 
 
 @pytest.mark.parametrize(

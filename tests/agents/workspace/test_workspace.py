@@ -9,8 +9,8 @@ import pytest
 from click import command, echo
 from click.testing import CliRunner
 
-from cluster.agents.home import Membership, home_of
-from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode, SetupFailed
+from cluster.agents.home import Membership, find_home
+from cluster.agents.interfaces import AgentIdentity, RepositoryError, SandboxMode, SetupFailed
 from cluster.agents.workspace import resources
 from cluster.cli.connection import endpoint_option
 from cluster.cli.project_options import key_option
@@ -191,7 +191,7 @@ async def test_the_base_survives_the_users_garbage_collection(user):
 async def test_a_command_knows_its_folder_and_nothing_of_a_hook_that_started_swoosh(user, monkeypatch):
     for name, value in {"GIT_DIR": ".git", "GIT_WORK_TREE": ".", "PWD": ".", "OLDPWD": "."}.items():
         monkeypatch.setenv(name, str(user.top / value))
-    workspace = await user.open(agent=Identity("ada", "ada-north"))
+    workspace = await user.open(agent=AgentIdentity("ada", "ada-north"))
     variables = workspace.command(["true"]).environment
     assert {variables[name] for name in ("PWD", "OLDPWD", "SWOOSH_FOLDER")} == {str(workspace.folder)}
     assert inside(workspace, "git rev-parse --show-toplevel") == str(workspace.folder)
@@ -218,7 +218,7 @@ async def test_each_workspace_has_free_ports_of_its_own(user):
 async def test_workspaces_are_outside_the_checkout_and_below_no_hidden_folder(user, monkeypatch, cache, root):
     (user.folder / "file").touch()
     monkeypatch.setenv("XDG_CACHE_HOME", cache and str(user.folder / cache))
-    expected = user.folder / root / (await user.home()).worktrees.name / "agents" / "ada" / "parser.1"
+    expected = user.folder / root / (await user.home()).cache_folder.name / "agents" / "ada" / "parser.1"
     assert (await user.open()).folder == expected
 
 
@@ -274,12 +274,12 @@ async def test_swoosh_signs_with_the_agents_key_wherever_the_agent_goes(user, mo
     (user.folder / "token").write_text("sesame")
     home.join(Membership((ours,), "atlas", token_file=str(user.folder / "token")), person)
     user.sh("git init -q ../other; mkdir -p .git/swoosh/agents ~/.config/swoosh")
-    (await home_of(user.folder / "other")).join(Membership((theirs,), "other"), stranger)
-    (user.home_folder / ".config/swoosh/ours.toml").write_bytes(home.membership().toml())
-    home.key_file("ada").write_bytes(agent.pem())
-    workspace = await user.open(agent=Identity("ada", "ada-north", home.key_file("ada")))
-    private = await home_of(workspace.folder)
-    assert (private.identity, private.key().principal, home.identity) == ("ada-north", agent.principal, None)
+    (await find_home(user.folder / "other")).join(Membership((theirs,), "other"), stranger)
+    (user.home_folder / ".config/swoosh/ours.toml").write_bytes(home.membership().to_toml())
+    home.agent_key_file("ada").write_bytes(agent.pem())
+    workspace = await user.open(agent=AgentIdentity("ada", "ada-north", home.agent_key_file("ada")))
+    private = await find_home(workspace.folder)
+    assert (private.agent_name, private.key().principal, home.agent_name) == ("ada-north", agent.principal, None)
     assert sorted(os.listdir(private.folder)) == ["cluster.toml", "key.pem", "token", "workspace"]
 
     monkeypatch.setenv("SWOOSH_FOLDER", str(workspace.folder))
@@ -293,7 +293,7 @@ async def test_swoosh_signs_with_the_agents_key_wherever_the_agent_goes(user, mo
     monkeypatch.setenv("SWOOSH_FOLDER", str(check.folder))
     assert await signs_as(user.top, monkeypatch) == [ours, "None"]
     with pytest.raises(PermissionError, match="a workspace without a key"):
-        (await home_of(check.folder)).key()
+        (await find_home(check.folder)).key()
 
 
 async def test_a_shortage_of_disk_space_is_named(user, monkeypatch):

@@ -136,7 +136,7 @@ async def test_a_missing_transcript_says_why(up):
     await up.claim("far", agent="bo")
     assert "has been deleted" in await why("gone")
     assert await why("gone", 2) == "Attempt 2 has not begun."
-    up.home.key_file("bo").unlink()
+    up.home.agent_key_file("bo").unlink()
     assert "bo worked elsewhere" in await why("gone")
     assert "bo works elsewhere" in await why("far")
 

@@ -10,8 +10,8 @@ from pathlib import Path
 from cluster.agents.adapters.acp.conversation import AcpConversation
 from cluster.agents.adapters.base import Access, Account, Invocation
 from cluster.agents.adapters.structured import CodingAgent
-from cluster.agents.interfaces import Job, Shell
-from cluster.agents.names import word_of
+from cluster.agents.interfaces import AgentJob, ShellAccess
+from cluster.agents.names import to_agent_name
 from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS
 from cluster.agents.policy.text import short_line
 from swoosh.state import AttemptRole
@@ -41,18 +41,18 @@ class Acp:
         program = shutil.which(words[0])
         if program is None:
             raise ValueError(f"there is no program {short_line(words[0])}; install it, or give its path")
-        self.words, self.name = (str(Path(program).absolute()), *words[1:]), word_of(program)
+        self.words, self.name = (str(Path(program).absolute()), *words[1:]), to_agent_name(program)
         self.known = agents[self.name](self.words[0]) if self.name in agents else None
 
-    def shell(self, offered: Shell) -> Shell:
+    def shell(self, offered: ShellAccess) -> ShellAccess:
         """Unless all commands are allowed, it depends on the agent and on the person who answers."""
-        return Shell.ANY if self._allows_commands or offered is Shell.ANY else Shell.UNKNOWN
+        return ShellAccess.ANY if self._allows_commands or offered is ShellAccess.ANY else ShellAccess.UNKNOWN
 
-    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
+    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
         """The command as it was given. A known agent gets its usual variables, and may write its usual folders."""
         usual = self.known.invocation(job, scratch, argument, access) if self.known else Invocation(self.words)
         granted = "the project's test command" + (", its tools and local git commands" if access.tools else "")
-        note = None if self.shell(access.shell) is Shell.ANY else _NOTES[job.role].format(granted)
+        note = None if self.shell(access.shell) is ShellAccess.ANY else _NOTES[job.role].format(granted)
         if note and job.plan_file:
             note += " The same holds for the agents that do the tasks."
         return replace(usual, words=self.words, note=note)

@@ -18,7 +18,7 @@ from cluster.agents.adapters.conversation import Context
 from cluster.agents.adapters.events import Denied, Message, Note, Thinking, ToolCall, ToolResult
 from cluster.agents.adapters.structured import REPLY_CHARS_MAX
 from cluster.agents.adapters.tools import text_of
-from cluster.agents.interfaces import Shell
+from cluster.agents.interfaces import ShellAccess
 from swoosh.state import AttemptRole, RequestKind
 
 CAPABILITIES = schema.ClientCapabilities(
@@ -62,8 +62,10 @@ class Client:
         job, access = context.job, context.access
         self.turn, self.requests, self.meter = Turn(), Requests(), Meter(reports_each_request=is_gemini)
         self._emit, self._is_gemini, self._can_ask = context.emit, is_gemini, job.role is AttemptRole.WORK
-        tools = (*access.tools, job.acceptance) if access.shell is Shell.TOOLS and job.acceptance else access.tools
-        allows_commands = allows_commands or access.shell is Shell.ANY
+        tools = (
+            (*access.tools, job.acceptance) if access.shell is ShellAccess.TOOLS and job.acceptance else access.tools
+        )
+        allows_commands = allows_commands or access.shell is ShellAccess.ANY
         self._permissions = Permissions(job.role, job.check, (access.folder, context.scratch), allows_commands, tools)
         self._plans = 0
 

@@ -198,7 +198,7 @@ class AcpConversation(Conversation):
         block = schema.TextContentBlock(type="text", text=prompt.encode(errors="replace").decode())
         answer = asyncio.ensure_future(agent.prompt(session_id=session, prompt=[block]))
         try:
-            while not await done_by(clock, clock.monotonic() + process.LOOK_SECONDS, answer):
+            while not await done_by(clock, clock.monotonic() + process.POLL_SECONDS, answer):
                 if turn.is_cancelled or not self._messages or self.request:
                     told = None
                     continue

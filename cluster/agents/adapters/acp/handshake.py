@@ -14,7 +14,7 @@ from cluster.agents.adapters.acp.client import Client
 from cluster.agents.adapters.acp.conversation import START_SECONDS, AcpConversation
 from cluster.agents.adapters.base import Access
 from cluster.agents.adapters.conversation import Context, talking
-from cluster.agents.interfaces import Command, Identity, Job, Shell
+from cluster.agents.interfaces import AgentIdentity, AgentJob, PreparedCommand, ShellAccess
 from cluster.runtime.clock import Clock
 from swoosh.state import AttemptRole
 
@@ -31,7 +31,9 @@ async def why_unusable(adapter: Acp, clock: Clock) -> str | None:
         OSError: the program could not be started.
     """
     conversation = _Handshake(adapter.name, adapter.known, allows_commands=False)
-    job = Job(AttemptRole.REVIEW, Identity("doctor", "doctor"), task="", title="", prompt="", check="", log_name="")
+    job = AgentJob(
+        AttemptRole.REVIEW, AgentIdentity("doctor", "doctor"), task="", title="", prompt="", check="", log_name=""
+    )
 
     def now_ms() -> int:
         return clock.wall_us() // 1_000
@@ -41,12 +43,12 @@ async def why_unusable(adapter: Acp, clock: Clock) -> str | None:
 
     with TemporaryDirectory() as name:
         folder = Path(name)
-        output = process.Output(folder / "output", read)
+        output = process.OutputFile(folder / "output", read)
         async with talking(
-            conversation, Context(job, "", Access(Shell.NONE, folder), folder, clock, lambda _: None)
+            conversation, Context(job, "", Access(ShellAccess.NONE, folder), folder, clock, lambda _: None)
         ) as pipes:
-            ended = await process.run(
-                Command(adapter.words, folder, {**os.environ, "PWD": name}),
+            ended = await process.run_command(
+                PreparedCommand(adapter.words, folder, {**os.environ, "PWD": name}),
                 output=output,
                 seconds=START_SECONDS,
                 clock=clock,

@@ -12,10 +12,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.home import Home, cache_folder, known_folders
+from cluster.agents.home import Home, list_registered_folders, user_cache_folder
 from cluster.agents.local.cleaning.items import Item, Use, files
 from cluster.agents.local.cleaning.refs import WORK_PREFIXES
-from cluster.agents.names import is_held
+from cluster.agents.names import is_locked
 from cluster.agents.workspace.location import roots
 from cluster.agents.workspace.records import Records
 from cluster.runtime.clock import Clock
@@ -28,7 +28,7 @@ _DAY_SECONDS = 24 * 3600
 async def items_beside(home: Home | None, clock: Clock) -> list[Item]:
     """The items that do not belong to the repository ``home``."""
     clones: dict[Use, list[Path]] = {use: [] for use in Use}
-    for clone in cache_folder().glob("*/clone.git"):
+    for clone in user_cache_folder().glob("*/clone.git"):
         clones[await _use_of_clone(clone, clock)] += [clone, *folders_of(clone / "swoosh")]
     return [
         *_of_repositories(home),
@@ -40,7 +40,7 @@ async def items_beside(home: Home | None, clock: Clock) -> list[Item]:
 
 def _of_repositories(home: Home | None) -> Iterator[Item]:
     left: list[Path] = []
-    for folder in sorted({link.readlink() for link in known_folders() if link.is_symlink()}):
+    for folder in sorted({link.readlink() for link in list_registered_folders() if link.is_symlink()}):
         if _is_gone(folder):
             left += folders_of(folder)
         elif home is None or folder != home.folder:
@@ -74,7 +74,7 @@ def folders_of(folder: Path) -> list[Path]:
 
     There are several if `swoosh up` has run in several of its worktrees.
     """
-    digits = _home_at(folder).worktrees.name.rpartition("-")[2]
+    digits = _home_at(folder).cache_folder.name.rpartition("-")[2]
     own_roots = {root for root in roots() if root.is_dir() and root.stat().st_uid == os.geteuid()}
     return [path for root in own_roots for path in root.glob(f"*-{digits}") if not (path / "clone.git").exists()]
 
@@ -84,7 +84,7 @@ async def _use_of_clone(clone: Path, clock: Clock) -> Use:
     with suppress(GitError, OSError):
         changed = max(path.lstat().st_mtime for path in (clone, *clone.iterdir(), *clone.glob("objects/*")))
         is_recent = clock.wall_us() / 1e6 - changed < UNUSED_DAYS * _DAY_SECONDS
-        is_used = is_recent or is_held(_home_at(clone.resolve() / "swoosh").merge_lock)
+        is_used = is_recent or is_locked(_home_at(clone.resolve() / "swoosh").merge_lock)
         if not is_used and not any(clone.glob("swoosh/content/*")):
             return Use.UNMERGED if await Git(clone)("for-each-ref", "--count=1", *WORK_PREFIXES) else Use.UNNEEDED
     return Use.KEPT

@@ -15,7 +15,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 
 from cluster.agents.checks import caches, output
-from cluster.agents.connecting import client_of, is_stopped
+from cluster.agents.connecting import is_stopped, open_client
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError
 from cluster.agents.home import Home
@@ -24,7 +24,7 @@ from cluster.agents.local.cleaning.items import Item, Use, files, remove_paths
 from cluster.agents.local.cleaning.machine import folders_of
 from cluster.agents.local.cleaning.refs import SavedWork
 from cluster.agents.local.files import log_file
-from cluster.agents.names import hold, hold_name, is_held, names_in_use
+from cluster.agents.names import is_locked, names_in_use, try_lock, try_lock_name
 from cluster.agents.workspace import prepared, tool_caches
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.old_worktrees import old_worktrees
@@ -61,14 +61,14 @@ async def items_of(home: Home, clock: Clock, say: Callable[[str], None]) -> list
         say("The cluster does not answer, so everything that belongs to a task is kept; try again in a moment.")
         progress = _Progress(set(), has_unfinished=True)
     else:
-        if home.file.exists():
+        if home.cluster_file.exists():
             say("No cluster answers, so only merged tasks count as finished. While it runs, dropped ones count too.")
         under_way = work.tasks_under_way()
         progress = _Progress(work.merges.keys() - under_way, bool(under_way))
     finished = progress.finished - {record.task for record in Records(home)}  # saving a workspace needs their refs
     found = [*_workspaces(home, clock), *_logs(home, finished), *_checks(home, progress), *_caches(home)]
     found += await work.items(finished)
-    listed = {home.folder / "logs", output.folder_of(home), log_file(home)}
+    listed = {home.folder / "logs", output.output_folder(home), log_file(home)}
     return [*found, files("the cluster's data, keys and settings", Use.KEPT, {*home.folder.glob("*")} - listed)]
 
 
@@ -77,7 +77,7 @@ async def _board(home: Home) -> Seen | None:
     with suppress(ClientError, OSError, ValueError):
         member = home.membership()
         if not is_stopped(home) and not all(map(is_unserved, member.endpoints)):
-            async with client_of(home, home.key(), Policy(budget=BOARD_SECONDS)) as client:
+            async with open_client(home, home.key(), Policy(budget=BOARD_SECONDS)) as client:
                 return await Board(client, member.project).read()
     return None
 
@@ -93,10 +93,10 @@ def _workspaces(home: Home, clock: Clock) -> Iterator[Item]:
     records, agents = Records(home), home.folder / "agents"
     folders: dict[bool, list[Path]] = {True: [], False: []}
     for record in records:
-        lock = hold_name(agents, record.agent) if record.agent else hold(records.lock_file(record.folder))
+        lock = try_lock_name(agents, record.agent) if record.agent else try_lock(records.lock_file(record.folder))
         folders[_was_free(lock)] += [record.folder, record.scratch]
     for old in old_worktrees(home):
-        folders[_was_free(hold_name(agents, old.agent))].append(old.folder)
+        folders[_was_free(try_lock_name(agents, old.agent))].append(old.folder)
     yield files(
         "abandoned workspaces, once their work is saved", Use.UNNEEDED, folders[True], partial(_recover, home, clock)
     )
@@ -137,14 +137,14 @@ async def _empty(paths: list[str]) -> None:
 
 
 def _checks(home: Home, progress: _Progress) -> Iterator[Item]:
-    passes, failures = output.kept_files(home)
+    passes, failures = output.list_output_files(home)
     yield files("output of checks that passed", Use.UNNEEDED, passes)
     yield files("output of checks that failed", Use.KEPT if progress.has_unfinished else Use.UNNEEDED, failures)
 
 
 def _is_used(home: Home) -> bool:
     """Whether agents or checks may run."""
-    return home.is_up or bool(names_in_use(home.folder / "agents")) or is_held(home.merge_lock)
+    return home.is_up or bool(names_in_use(home.folder / "agents")) or is_locked(home.merge_lock)
 
 
 def remove_empty_folders(home: Home) -> None:

@@ -154,7 +154,7 @@ class Project:
 
 @dataclass(frozen=True, slots=True)
 class Inspection:
-    """The gate's answer, as cleaned sentences. ``Submission`` and ``Refusal`` say what becomes of them."""
+    """The gate's answer, as cleaned sentences. See ``Submission`` and ``GateRefusal`` for their use."""
 
     refusals: tuple[str, ...] = ()
     holds: tuple[str, ...] = ()
