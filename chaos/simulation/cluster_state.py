@@ -22,7 +22,7 @@ def leader_of(hosts: Iterable[NodeHost]) -> NodeProcess | None:
 def are_ready(hosts: Iterable[NodeHost]) -> bool:
     """Whether every node runs and serves."""
     processes = [host.process for host in hosts]
-    return all(each is not None and each.listening and each.node.health.ready is None for each in processes)
+    return all(each is not None and each.listening and each.node.health.unready_reason is None for each in processes)
 
 
 def are_licensed(hosts: Iterable[NodeHost]) -> bool:
@@ -71,7 +71,7 @@ def describe(host: NodeHost) -> str:
     process = host.process
     if process is None or not process.listening:
         return f"{host.name} down {host.stopped}"
-    raft, missing = process.raft, process.node.health.missing
+    raft, missing = process.raft, process.node.health.unready_reasons
     return f"{host.name} {raft.role.name} term {raft.term} {raft.applied_index}/{raft.last_index} {missing}"
 
 

@@ -22,10 +22,10 @@ from cluster.http import connections, listener
 from cluster.integrity import restore
 from cluster.integrity.scrubber import Scrubber
 from cluster.network import opening
-from cluster.node.forwarder import Call
-from cluster.node.reader import Reader
+from cluster.node.forwarder import ForwardedCall
+from cluster.node.reader import ReadBarrier
 from cluster.proposals import chart_support
-from cluster.proposals.queue import Proposals
+from cluster.proposals.queue import ProposalQueue
 from cluster.providers import environment, kaching, sinks
 from cluster.providers.watchlist import Watchlist
 from cluster.raft import message_filter
@@ -100,7 +100,7 @@ def _acknowledge_before_commit() -> None:
 
         return next_entry
 
-    wrap(Proposals, "next_entry", make)
+    wrap(ProposalQueue, "next_entry", make)
 
 
 def _forget_the_vote() -> None:
@@ -166,22 +166,22 @@ def _serve_a_local_read_as_linearizable() -> None:
     async def read(self: Any, consistency: str, deadline: float, *, min_index: int = 0) -> None:
         return None
 
-    Reader.read = read  # type: ignore[method-assign]
+    ReadBarrier.read = read  # type: ignore[method-assign]
 
 
 def _refuse_without_a_round() -> None:
     async def confirm(self: Any, verdicts: Any, place: Any) -> None:
         for ticket, judged in verdicts:
-            ticket.settle(judged)
+            ticket.set_answers(judged)
 
-    Proposals._confirm = confirm  # type: ignore[method-assign]
+    ProposalQueue._confirm_and_answer = confirm  # type: ignore[method-assign]
 
 
 def _call_a_lost_hop_refused() -> None:
     def lose(self: Any, reason: str) -> None:
-        self.settle([not_admitted(Code.NO_LEADER, reason)] * self.size)
+        self.set_answers([not_admitted(Code.NO_LEADER, reason)] * self.size)
 
-    Call.lose = lose  # type: ignore[method-assign]
+    ForwardedCall.fail = lose  # type: ignore[method-assign]
 
 
 # --- determinism ------------------------------------------------------------------------------------------------------
@@ -256,7 +256,7 @@ def _judge_by_the_newest_chart() -> None:
 
 
 def _activate_without_asking() -> None:
-    chart_support.objection = lambda item, machine, builds: None
+    chart_support.find_chart_objection = lambda item, machine, builds: None
 
 
 def _keep_leadership_during_a_sync() -> None:

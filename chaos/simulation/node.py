@@ -22,7 +22,7 @@ from cluster.http.peer_app import peer_app
 from cluster.http.request import Limits
 from cluster.integrity import verify
 from cluster.node.node import Node
-from cluster.node.parts import Pace, Parts
+from cluster.node.parts import NodeDependencies, NodeIntervals
 from cluster.raft import install
 from cluster.raft.journal import Journal, decode_meta
 from cluster.raft.replica import Timing
@@ -202,7 +202,7 @@ class NodeProcess(Process):
         """As `swoosh serve` runs a node, on simulated parts."""
         host, context, plan = self.host, self._context, self._context.plan
         install.finish(host.place, host.witness, cluster_id=context.cluster_id, node=self.name)
-        parts = Parts(
+        parts = NodeDependencies(
             clock=self.clock,
             entropy=SeededEntropy(f"{plan.seed}/{self.name}/{host.starts}"),
             key=context.node_keys[self.name],
@@ -219,7 +219,7 @@ class NodeProcess(Process):
             check_snapshot=self._check_snapshot,
             archive=lambda _path, _node: host.systems.archive,
         )
-        pace = Pace(
+        pace = NodeIntervals(
             checkpoint_entries=plan.checkpoint_every,
             snapshot_entries=plan.snapshot_every,
             snapshot_seconds=SNAPSHOT_SECONDS * plan.rarer,
@@ -237,7 +237,7 @@ class NodeProcess(Process):
         while True:
             await self.clock.sleep(KEY_SECONDS)
             with suppress(Misconfigured):  # the node does not know the new key yet
-                self.node.sign_with(context.node_keys[self.name])
+                self.node.set_signing_key(context.node_keys[self.name])
 
     def _ask_outside(self, system: str, raw: bytes) -> asyncio.Future[bytes]:
         if CURRENT.get() is self:  # and not a copy that the network delivers late
@@ -251,7 +251,7 @@ class NodeProcess(Process):
 
     async def stop(self) -> None:
         """Stop in order, as `swoosh serve` does on SIGTERM."""
-        await self.node.hand_over()
+        await self.node.begin_shutdown()
         until = self.clock.monotonic() + DRAIN_SECONDS
         while self._open and self.clock.monotonic() < until:
             await self.clock.sleep(0.05)

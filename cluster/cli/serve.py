@@ -38,9 +38,9 @@ from cluster.network.outbound import PeerHttp
 from cluster.network.peer_port import PeerPort
 from cluster.node import integrations_setup, reload
 from cluster.node.address_book import AddressBook
-from cluster.node.identity import members_of
-from cluster.node.node import Node, installer
-from cluster.node.parts import Parts
+from cluster.node.identity import read_members
+from cluster.node.node import Node, create_installer
+from cluster.node.parts import NodeDependencies
 from cluster.raft.install import finish
 from cluster.raft.journal import Journal
 from cluster.raft.transport import PeerTransport
@@ -232,12 +232,12 @@ async def run(
             aside = [str(path) for path in store_files.set_snapshots_aside(settings)]
             _log.warning("this node's state contradicts the majority's; a peer's snapshot takes its place", aside=aside)
             with suppress(Corrupt):
-                addresses.follow(members_of(Store(kv)))
-            await installer(settings, addresses.others, place, peers, clock).recover(journal.first_index)
-        sockets = integrations_setup.sockets(settings)
+                addresses.update(read_members(Store(kv)))
+            await create_installer(settings, addresses.others, place, peers, clock).recover(journal.first_index)
+        sockets = integrations_setup.open_http_client(settings)
         stack.push_async_callback(sockets.close)
         transport = _transport(settings, addresses, credentials, clock, entropy)
-        parts = Parts(
+        parts = NodeDependencies(
             clock=clock,
             entropy=entropy,
             key=key,
@@ -268,10 +268,10 @@ async def run(
         _log_without_secrets(node.secret_check.scanner, settings.node_id, clock)  # it takes up a changed policy
         _check_members(settings, node)
         if path is not None:
-            node.follow(reload.watch(path, lambda: node.config, node.reconfigure, clock))
-        node.follow(_signing_key(settings, node, clock))
+            node.watch_files(reload.watch_config(path, lambda: node.config, node.reconfigure, clock))
+        node.watch_files(_signing_key(settings, node, clock))
         if caller_certificate is not None:
-            node.follow(caller_certificate.watch)
+            node.watch_files(caller_certificate.watch)
             node.health.warnings.append(caller_certificate.trouble)
         member_reports = MemberReports(node, peers)
         _ = node.spawn(member_reports.run())
@@ -288,7 +288,7 @@ async def run(
         _log.info("serving", http=config.format_address(settings.http), peer=config.format_address(settings.peer))
         await stopped
         _log.info("stopping")
-        await node.hand_over()
+        await node.begin_shutdown()
         await listener.end_streams()
         await listener.drain(2 * settings.file.http.forward_wait_ms / 1000)
 
@@ -379,7 +379,10 @@ def _renewal(settings: Config, credentials: Credentials, clock: Clock) -> Renewa
 def _signing_key(settings: Config, node: Node, clock: Clock) -> FileWatch:
     """Lets the node sign with a renewed key."""
     return FileWatch(
-        lambda: (settings.key_path,), lambda: node.sign_with(settings.node_key()), clock, what="renewed signing key"
+        lambda: (settings.key_path,),
+        lambda: node.set_signing_key(settings.node_key()),
+        clock,
+        what="renewed signing key",
     )
 
 

@@ -46,13 +46,13 @@ class Plugin:
         self.providers = (StopSigns(lambda: self.mirror.summary, self._by_start),) if self.url else ()
         member_reports.plugin_data = lambda: msgspec.msgpack.encode(self.to_whoosh.calls)
 
-    def objection(self, item: Item) -> Objection | None:
-        """As `cluster.node.plugin.Plugin.objection`: it switches a part too early."""
+    def find_objection(self, item: Item) -> Objection | None:
+        """As `cluster.node.plugin.Plugin.find_objection`: it switches a part too early."""
         now_ms = self._node.signer.now_ms
         return gate.objection(item, self._node.machine, self.mirror.summary, now_ms) if self.url else None
 
-    def add_to(self, app: web.Application) -> None:
-        """As `cluster.node.plugin.Plugin.add_to`."""
+    def add_to_app(self, app: web.Application) -> None:
+        """As `cluster.node.plugin.Plugin.add_to_app`."""
         app[METRICS].add(self._metrics)
         app[UNCHECKED] += (mirror.PREFIX,)
         app.router.add_routes([*self.mirror.routes(), web.get("/rollout", self.get_rollout)])
@@ -96,7 +96,7 @@ class Plugin:
                 },
                 "untold": everywhere.untold,
                 "left_to_whoosh": everywhere.left_to_whoosh,
-                "age_s": round(node.health.age_s(), 1) if node.health.caught_up else None,
+                "age_s": round(node.health.staleness_s(), 1) if node.health.caught_up else None,
             }
         )
 

@@ -109,7 +109,7 @@ class StopSigns:
     """Looks once a second. ``calls`` returns the calls on all nodes."""
 
     name = "rollout"
-    trouble: str | None = None
+    problem: str | None = None
 
     def __init__(self, summary: Callable[[], Summary], calls: Callable[[], Awaitable[ByStart]]) -> None:
         self._summary, self.calls = summary, calls

@@ -74,7 +74,9 @@ async def post_facts(request: web.Request) -> web.Response:
     if not 1 <= len(facts) <= limits.ENTRY_PROPOSALS_MAX:
         raise Malformed(f"{len(facts)} facts; 1 to {limits.ENTRY_PROPOSALS_MAX} go into one request", Code.TOO_LARGE)
     charge(request, len(facts) - 1)
-    answers = await transition.submit(request, await checks.admit(request, request.app[NODE].admission.fact, facts))
+    answers = await transition.submit(
+        request, await checks.admit(request, request.app[NODE].admission.check_fact, facts)
+    )
     return responses.outcomes(answers, lines=False) if facts is document else responses.respond(answers[0])
 
 

@@ -107,7 +107,7 @@ def public_app(
     app.router.add_routes([*routes, *whoosh.routes()])
     own_middlewares = len(app.middlewares)
     for plugin in node.plugins:
-        plugin.add_to(app)
+        plugin.add_to_app(app)
     app[HAS_PLUGIN_MIDDLEWARE] = len(app.middlewares) > own_middlewares
     return app
 

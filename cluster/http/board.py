@@ -15,7 +15,7 @@ from cluster.agents.policy.views.slices import in_slices
 from cluster.http import responses
 from cluster.http.request import NODE, number, project_read, provenance
 from cluster.http.state import sliced
-from cluster.node.boards import BoardVersions, IndexedBoards, ProjectsWithBoards, version_of
+from cluster.node.boards import BoardVersions, IndexedBoards, ProjectsWithBoards, board_version
 from cluster.node.node import Node
 from swoosh import state
 from swoosh.client.task_index import LISTED_STATES, Group, first_in_state, index_of
@@ -40,9 +40,9 @@ def follow(app: web.Application, node: Node) -> None:
     def note(applied: Applied) -> None:
         for record, _ in applied.records:
             if record.region == "tasks":
-                with_boards.note(record.project)
-            if versions.follows(record.project) and (project := node.machine.project(record.project)):
-                versions.note(project)
+                with_boards.record_change(record.project)
+            if versions.is_tracked(record.project) and (project := node.machine.project(record.project)):
+                versions.record_version(project)
         for removal in applied.removals:
             if removal.is_erasure:
                 for cache in (versions, indexed, with_boards):
@@ -85,13 +85,13 @@ def with_tasks(project: state.Project) -> state.Project:
 
 async def snapshot_of(app: web.Application, project: state.Project, *, keep: bool = True) -> Snapshot:
     """The project's board with its index; see ``IndexedBoards``."""
-    return await in_slices(app[INDEXED].snapshot(project, keep=keep), app[NODE].clock.sleep)
+    return await in_slices(app[INDEXED].build_snapshot(project, keep=keep), app[NODE].clock.sleep)
 
 
 async def projects_with_boards(app: web.Application) -> ProjectsWithBoards:
     """The projects that have a board, after some more were examined. A cold node examines none."""
     if app[NODE].health.caught_up:
-        await in_slices(app[WITH_BOARDS].examine(app[NODE].machine), app[NODE].clock.sleep)
+        await in_slices(app[WITH_BOARDS].scan_next_projects(app[NODE].machine), app[NODE].clock.sleep)
     return app[WITH_BOARDS]
 
 
@@ -147,7 +147,7 @@ def _pieces(
     project: state.Project, head: dict[str, object], tasks: Iterable[tuple[str, state.BoardTask | None]]
 ) -> Iterator[bytes]:
     regions, remaining = state.as_project(project.regions), iter(tasks)
-    about = {"project": project.id, "version": version_of(project), "hlc_last": regions.hlc_last.hlc}
+    about = {"project": project.id, "version": board_version(project), "hlc_last": regions.hlc_last.hlc}
     always = {"rules": regions.tasks.rules, "pools": regions.tasks.pools or {}}
     yield msgspec.json.encode({**about, **head, **always})[:-1] + b',"tasks":{'
     separator = b""

@@ -68,7 +68,7 @@ async def check(request: web.Request, judge: Judge[T], document: Any) -> Verdict
             return missing
         context.is_current, verdict = True, judge(document)
     if isinstance(verdict, Refused):
-        verdict = node.secret_check.unquoted(verdict)
+        verdict = node.secret_check.redact_refusal(verdict)
     signer = _proven_signer(document, verdict)
     if signer:
         signed = document.get("proposals", [document])
@@ -78,7 +78,7 @@ async def check(request: web.Request, judge: Judge[T], document: Any) -> Verdict
         if excess is not None:
             return excess
     result: Verdict[T] = verdict
-    if not isinstance(verdict, Refused) and (secrets := quarantining(node.secret_check.look(document))):
+    if not isinstance(verdict, Refused) and (secrets := quarantining(node.secret_check.scan_request(document))):
         result = await node.secret_check.refuse(document, secrets, context.due, dry_run=context.dry_run)
     elif not isinstance(verdict, Refused):
         result = placement.refusal(request, document) or verdict

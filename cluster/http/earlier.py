@@ -82,11 +82,11 @@ async def see(request: web.Request, project: str, upto: Mark, **further: Any) ->
     if node.look_back is None:
         reason = "this node keeps no earlier states; GET /wal has the records"
         raise Ended(responses.refuse(Code.NOT_IMPLEMENTED, reason))
-    found = await node.look_back.see(project, upto, deadline(request), **further)
+    found = await node.look_back.read_past_state(project, upto, deadline(request), **further)
     if isinstance(found, Unavailable):
         raise Ended(found)
     if isinstance(found, NotKept):
-        oldest = node.look_back.oldest(project)
+        oldest = node.look_back.oldest_index(project)
         shown = "none can be shown yet" if oldest is None else f"the oldest that can be shown is {oldest}"
         raise Ended(responses.refuse(Code.NOT_KEPT, f"{found.reason}; {shown}", oldest=oldest))
     return found

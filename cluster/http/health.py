@@ -58,7 +58,7 @@ async def get_health(request: web.Request) -> web.Response:
         {
             "status": status_of(node, quorum),
             "reason": node.health.reason,
-            "missing": node.health.missing,
+            "missing": node.health.unready_reasons,
             "node": node.config.node_id,
             "consensus": {
                 "role": raft.role.name.lower(),
@@ -75,8 +75,8 @@ async def get_health(request: web.Request) -> web.Response:
                 "peers": raft.peers(),
             },
             "log": {"first_index": raft.first_index, "last_index": raft.last_index},
-            "disk": {"free_bytes": node.disk.free_bytes, **node.disk_space.document()},
-            "member_change": node.member_change.document(),
+            "disk": {"free_bytes": node.disk.free_bytes, **node.disk_space.build_status()},
+            "member_change": node.member_change.build_status(),
             "removed": node.greetings.is_removed,
             "installs": installs_of(node),
             "lastSnapshotHLC": None if snapshot is None else snapshot.last_applied_hlc,
@@ -86,8 +86,8 @@ async def get_health(request: web.Request) -> web.Response:
             **node.checkpoints.document(),
             "scrub": node.scrubber.document(),
             "suspended": raft.suspended,
-            "policy": node.secret_check.document(),
-            "settings_differ": node.peer_checks.differences(),
+            "policy": node.secret_check.build_status(),
+            "settings_differ": node.peer_checks.differing_settings(),
             "outbound": node.outbound_rules.closed(None) or "open",
             "breakers": node.outbound_rules.resting(),
             "providers": troubles_of(node) if leads(node) else None,
@@ -171,7 +171,7 @@ def gauges(node: Node, *, watchers: int) -> Gauges:
         quorum=quorum.heard,
         faults_left=quorum.faults_left,
         clock_ok=raft.clock_ok,
-        ready=not node.health.missing,
+        ready=not node.health.unready_reasons,
         recovery_s=node.health.recovery_s,
         checkpoint_index=0 if node.store.checkpoint is None else node.store.checkpoint.at,
         halted=node.checkpoints.halted is not None,
@@ -180,7 +180,7 @@ def gauges(node: Node, *, watchers: int) -> Gauges:
         peers_reachable={peer.id: peer.reachable for peer in peers},
         peers_lag={peer.id: peer.lag for peer in peers},
         peers_forwardable={peer.id: peer.id not in node.peer_checks.unreachable for peer in peers if peer.reachable},
-        settings_differ={setting: len(others) for setting, others in node.peer_checks.settings().items()},
+        settings_differ={setting: len(others) for setting, others in node.peer_checks.compare_settings().items()},
         watchers=watchers,
         disk_stalled_s=raft.stalled_s or 0.0,
         disk_free_bytes=node.disk.free_bytes,
@@ -188,7 +188,7 @@ def gauges(node: Node, *, watchers: int) -> Gauges:
         store_live_bytes=None if usage is None else usage.live_bytes,
         disk_seconds_left=node.disk_space.seconds_left,
         findings=node.secret_check.counts,
-        policy_agrees=node.secret_check.document()["agrees"],
+        policy_agrees=node.secret_check.build_status()["agrees"],
         outbound_open=node.outbound_rules.closed(None) is None,
         outbound_seconds_left=node.outbound_rules.seconds_left(),
         breakers_open=len(node.outbound_rules.resting()),
@@ -276,7 +276,7 @@ async def get_ready(request: web.Request) -> web.Response:
     lag = node.raft.commit_index - node.raft.applied_index
     if "max_lag" in request.query and lag > number(request, "max_lag", 0):
         return responses.probe(False, f"{lag} entries behind")
-    return responses.probe(not node.health.missing, "; ".join(node.health.missing) or "ready")
+    return responses.probe(not node.health.unready_reasons, "; ".join(node.health.unready_reasons) or "ready")
 
 
 @routes.get("/leader")
@@ -293,8 +293,10 @@ async def get_follower(request: web.Request) -> web.Response:
 
 def _role(node: Node, wanted: Role) -> web.Response:
     role, leader = node.raft.role, node.raft.leader
-    holds = role is wanted and leader is not None and not node.health.missing
-    return responses.probe(holds, f"{role.name.lower()}, leader {leader or 'unknown'}, {node.health.ready or 'ready'}")
+    holds = role is wanted and leader is not None and not node.health.unready_reasons
+    return responses.probe(
+        holds, f"{role.name.lower()}, leader {leader or 'unknown'}, {node.health.unready_reason or 'ready'}"
+    )
 
 
 async def options(request: web.Request) -> web.Response:

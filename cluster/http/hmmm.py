@@ -72,7 +72,7 @@ async def get_votes(request: web.Request) -> web.Response:
 
 
 async def _poll(request: web.Request, project: str, vote: Vote | None) -> Tally:
-    polled = await request.app[NODE].submitter.poll(project, vote, deadline(request))
+    polled = await request.app[NODE].submitter.tally_votes(project, vote, deadline(request))
     if not isinstance(polled, Tally):
         raise Ended(polled)
     return polled

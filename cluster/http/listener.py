@@ -53,7 +53,10 @@ class Listener:
         self._tls_port: TlsPort | None = None
         self._node = app[NODE]
         self._connections: set[GuardedConnection] = set()
-        self._fast_path, self._admission = FastPath(app), RequestAdmission(clock, app[NODE].submitter.expect)
+        self._fast_path, self._admission = (
+            FastPath(app),
+            RequestAdmission(clock, app[NODE].submitter.set_unread_requests),
+        )
 
     async def start(self, host: str, port: int, certificate: CallerCertificate | None = None) -> None:
         """Bind and listen; port 0 picks a free one. With a certificate, the port speaks TLS too.

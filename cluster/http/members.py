@@ -22,7 +22,7 @@ from cluster.http.request import METRICS, NODE, READ_THROTTLE
 from cluster.network.outbound import Unreachable
 from cluster.network.peer_calls import Misunderstood, PeerCall, Peers
 from cluster.node import election_log
-from cluster.node.cleanup import Progress
+from cluster.node.cleanup import CleanupProgress
 from cluster.node.election_log import Election
 from cluster.node.node import Node
 from cluster.runtime.clock import within
@@ -58,7 +58,7 @@ class Report(msgspec.Struct, frozen=True):
     caller_certificate_until: int | None = None
     elections: tuple[Election, ...] = ()
     trust: Trust | None = None
-    cleanup: Progress | None = None
+    cleanup: CleanupProgress | None = None
 
 
 REPORT = PeerCall[str, Report]("/peer/report", None, Decoder(Report))
@@ -99,7 +99,7 @@ class MemberReports:
     def own(self) -> Report:
         """This node's report."""
         node, cleanup = self._node, self._node.cleanup.progress
-        troubles = (node.health.reason, *_differences(node), *_troubles_outside(node), cleanup.trouble)
+        troubles = (node.health.reason, *_differences(node), *_troubles_outside(node), cleanup.problem)
         return Report(
             role=node.raft.role.name.lower(),
             term=node.raft.term,
@@ -111,7 +111,7 @@ class MemberReports:
             trouble="; ".join(filter(None, troubles)) or None,
             plugin_data=msgspec.Raw(self.plugin_data()),
             caller_certificate_until=health.caller_certificate_until(node),
-            elections=tuple(node.elections.seen),
+            elections=tuple(node.elections.elections),
             trust=None if node.certificate is None else node.certificate.trust,
             cleanup=cleanup,
         )
@@ -167,7 +167,7 @@ class MemberReports:
 def _differences(node: Node) -> Iterator[str]:
     """The settings that differ from those of other members. They do not make a node `degraded`: settings are changed
     node by node, and a script that does so waits for each node to be healthy."""
-    for setting, others in node.peer_checks.differences().items():
+    for setting, others in node.peer_checks.differing_settings().items():
         yield f"{setting} differs from {' and '.join(others)}"
 
 
@@ -214,14 +214,16 @@ async def document(app: web.Application) -> dict[str, Any]:
         "node": node.config.node_id,
         "leader": node.raft.leader,
         "term": node.raft.term,
-        "elections": election_log.latest(election for report in reports.values() for election in report.elections),
+        "elections": election_log.merge_elections(
+            election for report in reports.values() for election in report.elections
+        ),
         "license": _license(node),
         "index": node.machine.position.index,
         "cluster_id": node.machine.cluster_id,
         "insecure": node.insecure,
         "traffic": {"at": node.clock.monotonic(), **asdict(app[METRICS].traffic)},
         **node.checkpoints.document(),
-        "member_change": node.member_change.document(),
+        "member_change": node.member_change.build_status(),
         "removed": node.greetings.is_removed,
         "members": rows(node, reports, member_reports.faults),
     }
@@ -248,7 +250,7 @@ def summary(node: Node, status: str, faults_left: int) -> str:
     spare = (
         f"{faults_left} more {'nodes' if faults_left > 1 else 'node'} may fail" if faults_left else "no node may fail"
     )
-    if status == "healthy" and (settings := node.peer_checks.differences()):
+    if status == "healthy" and (settings := node.peer_checks.differing_settings()):
         return f"The nodes differ in {', '.join(settings)}; {node.raft.leader} leads, {spare}"
     if status == "healthy":
         return f"{node.raft.leader} leads, all nodes are connected, {spare}"

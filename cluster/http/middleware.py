@@ -109,8 +109,8 @@ def _check_access(request: web.Request) -> None:
         return
     if not node.health.caught_up and path not in SERVED_COLD:
         if path in health.PROBES:
-            raise responses.Ended(responses.probe(False, node.health.ready or "cold"))
-        raise responses.Ended(responses.cold(node.health.missing))
+            raise responses.Ended(responses.probe(False, node.health.unready_reason or "cold"))
+        raise responses.Ended(responses.cold(node.health.unready_reasons))
     parameters.check(request, lenient=path in OPEN_TO_ALL)
     if request.method == "POST":
         charge(request, 1)

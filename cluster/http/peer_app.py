@@ -19,11 +19,11 @@ from cluster.http.request import LIMITS, NODE, Limits, read_body
 from cluster.network.peer_calls import PeerCall
 from cluster.network.peer_port import peer_id
 from cluster.node import forwarder
-from cluster.node.catch_up import FETCH, Fetched
-from cluster.node.forwarder import Ballot, Group
+from cluster.node.catch_up import FETCH, FetchedEntries
+from cluster.node.forwarder import ForwardedItems, TallyRequest
 from cluster.node.greetings import GREET, Greeting
 from cluster.node.node import Node
-from cluster.node.peer_checks import CHECK, Check, Checked
+from cluster.node.peer_checks import CHECK, PeerCheckRequest, PeerCheckResponse
 from cluster.providers.hmmm_votes import TallyResult
 from cluster.raft import install
 from cluster.raft.install import Piece
@@ -39,7 +39,7 @@ LOG = PeerCall[str, int]("/peer/log", None, Decoder(int))
 """The index of the last entry in a member's log. `swoosh init` asks for it before it makes a member's first store."""
 
 
-async def submit(request: web.Request, peer: str, groups: list[Group]) -> list[list[Answer]]:
+async def submit(request: web.Request, peer: str, groups: list[ForwardedItems]) -> list[list[Answer]]:
     """Judge what callers of another member propose. A node that does not lead refuses it."""
     node = request.app[NODE]
     try:
@@ -53,10 +53,10 @@ async def submit(request: web.Request, peer: str, groups: list[Group]) -> list[l
     )
 
 
-async def votes(request: web.Request, peer: str, ballot: Ballot) -> TallyResult:
+async def votes(request: web.Request, peer: str, ballot: TallyRequest) -> TallyResult:
     """Add the vote that another member received, if any, and return the votes that this leader has collected."""
     node, (project, vote, left_ms) = request.app[NODE], ballot
-    return await node.submitter.poll_as_leader(project, vote, node.clock.monotonic() + left_ms / 1000)
+    return await node.submitter.tally_votes_as_leader(project, vote, node.clock.monotonic() + left_ms / 1000)
 
 
 async def newest(request: web.Request, peer: str, question: None) -> Manifest | None:
@@ -85,14 +85,14 @@ async def greet(request: web.Request, peer: str, greeting: Greeting) -> Greeting
     return request.app[NODE].greetings.on_greeting(peer, greeting)
 
 
-async def check(request: web.Request, peer: str, question: Check) -> Checked:
+async def check(request: web.Request, peer: str, question: PeerCheckRequest) -> PeerCheckResponse:
     """Show that this node can be reached, and compare settings."""
     return request.app[NODE].peer_checks.on_check(peer, question)
 
 
-async def entries(request: web.Request, peer: str, applied: int) -> Fetched:
+async def entries(request: web.Request, peer: str, applied: int) -> FetchedEntries:
     """Hand out applied entries to a node that catches up."""
-    return request.app[NODE].catch_up.hand_out(peer, applied)
+    return request.app[NODE].catch_up.serve_entries(peer, applied)
 
 
 CALLS: tuple[tuple[PeerCall[Any, Any], Handler], ...] = (

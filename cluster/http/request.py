@@ -281,8 +281,8 @@ async def consistent(request: web.Request) -> None:
     least = number(request, "min_index", 0)
     staleness = number(request, "max_staleness", 5)
     missing = await node.reader.read(consistency, deadline(request), min_index=least)
-    if missing is None and consistency == "local" and node.health.age_s() > staleness:
-        reason = f"last in touch with a leader {node.health.age_s():.1f} s ago; max_staleness is {staleness} s"
+    if missing is None and consistency == "local" and node.health.staleness_s() > staleness:
+        reason = f"last in touch with a leader {node.health.staleness_s():.1f} s ago; max_staleness is {staleness} s"
         missing = not_admitted(Code.STALE_READ, reason)
     if missing is not None:
         raise Ended(missing)

@@ -15,7 +15,7 @@ import re
 from collections.abc import Callable
 from itertools import count
 
-from cluster.proposals.ranks import Ranks
+from cluster.proposals.ranks import FairRanks
 from cluster.runtime.clock import Clock
 from swoosh import limits
 
@@ -37,7 +37,7 @@ class RequestAdmission:
         self._clock, self._on_writes, self._writes = clock, on_writes, 0
         self._waiting: list[tuple[int, int, str, bool, Callable[[], None]]] = []
         """A heap, by rank and then by arrival."""
-        self._ranks, self._numbers = Ranks(), count()
+        self._ranks, self._numbers = FairRanks(), count()
         self._slice_ends: float | None = None
         """When the current time slice ends; None if there is none."""
 
@@ -69,7 +69,7 @@ class RequestAdmission:
         ends = self._begin_slice()
         while self._waiting:
             rank, _, caller, is_write, start = heapq.heappop(self._waiting)
-            self._ranks.serve(rank)
+            self._ranks.on_served(rank)
             self._ranks.leave(caller)
             if is_write:
                 self._count_writes(-1)

@@ -93,7 +93,7 @@ def _head(node: Node, project: state.Project, index: int, consistency: str) -> b
         "index": index,
     }
     if consistency != LINEARIZABLE:
-        head["age_ms"] = int(node.health.age_s() * 1000)
+        head["age_ms"] = int(node.health.staleness_s() * 1000)
     return msgspec.json.encode(head)[:-1] + b","
 
 

@@ -51,7 +51,7 @@ async def post_transition(request: web.Request) -> web.Response:
     """Submit one proposal (Brief §5). `?dry_run=true` judges it without committing it."""
     body = await read_proposal(request)
     # Parsing and verifying take most of the time, which an overloaded node does not have.
-    refusal = request.app[NODE].submitter.overload(claimed_caller(body, request.remote or ""))
+    refusal = request.app[NODE].submitter.check_overload(claimed_caller(body, request.remote or ""))
     if refusal is not None:
         raise Ended(refusal)
     document = parse_proposal(request, body)
@@ -87,7 +87,7 @@ def parse_proposal(request: web.Request, body: bytes) -> Any:
 
 async def propose(request: web.Request, documents: Sequence[Any], *, in_turn: bool = False) -> list[Answer]:
     """Check parsed proposals and submit them. Returns the answers in order."""
-    admitted = await checks.admit(request, request.app[NODE].admission.proposal, documents)
+    admitted = await checks.admit(request, request.app[NODE].admission.check_proposal, documents)
     return await submit(request, admitted, in_turn=in_turn)
 
 
@@ -144,7 +144,7 @@ def _completed(request: web.Request, answer: Answer) -> Answer:
     """As ``with_head``. A request for a foreign host may come from anybody, so it does not get the project's state."""
     node = request.app[NODE]
     if context_of(request).is_foreign and isinstance(answer, Refused):
-        return node.secret_check.unquoted(answer)
+        return node.secret_check.redact_refusal(answer)
     return with_head(node, answer)
 
 
@@ -154,7 +154,7 @@ def with_head(node: Node, refused: Answer) -> Answer:
     """
     if not isinstance(refused, Refused):
         return refused
-    refused = node.secret_check.unquoted(refused)
+    refused = node.secret_check.redact_refusal(refused)
     if refused.head or not refused.project:
         return refused
     project = head_of(node, refused.project)
@@ -214,7 +214,7 @@ async def _checked_batch(request: web.Request, body: bytes, *, lines: bool) -> S
     if not lines and body.lstrip()[:1] == b"{":
         return [await _signed_batch(request, body)]
     members = [line for line in body.splitlines() if line.strip()] if lines else _members(body)
-    return await checks.admit(request, request.app[NODE].admission.proposal, await _parsed(request, members))
+    return await checks.admit(request, request.app[NODE].admission.check_proposal, await _parsed(request, members))
 
 
 async def _signed_batch(request: web.Request, body: bytes) -> BatchItem:
@@ -237,7 +237,7 @@ async def _signed_batch(request: web.Request, body: bytes) -> BatchItem:
     if wrong is not None:
         raise Ended(wrong)
     signed = {**document, "proposals": members}
-    [batch] = await checks.admit(request, request.app[NODE].admission.batch, [signed])
+    [batch] = await checks.admit(request, request.app[NODE].admission.check_batch, [signed])
     if not isinstance(batch, BatchItem):
         raise Ended(batch)
     return batch

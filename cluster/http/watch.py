@@ -284,7 +284,7 @@ async def _send(
 
 def is_cut_off(node: Node) -> bool:
     """Whether a node has been without contact to a leader for so long that its readers should ask another."""
-    return node.health.age_s() > CUT_OFF_SECONDS
+    return node.health.staleness_s() > CUT_OFF_SECONDS
 
 
 def _gap(reason: str, **more: int) -> bytes:

@@ -27,7 +27,7 @@ from typing import Any
 
 import structlog
 
-from cluster.proposals.queue import Proposals
+from cluster.proposals.queue import ProposalQueue
 from cluster.raft.driver import Raft, Role
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock
@@ -77,7 +77,7 @@ class Checkpoints:
         raft: Raft,
         machine: Machine,
         store: Store,
-        proposals: Proposals,
+        proposals: ProposalQueue,
         clock: Clock,
         *,
         every: int,
@@ -262,7 +262,7 @@ class Checkpoints:
     def _note(self, note: CheckpointItem | MarkItem) -> None:
         if not self._in_flight:
             self._in_flight = True
-            self._proposals.note(note, self._noted)
+            self._proposals.enqueue_note(note, self._noted)
 
     def _noted(self, committed: bool) -> None:
         self._in_flight = False

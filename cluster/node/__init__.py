@@ -1,1 +1,1 @@
-"""Assembling one cluster member: the node, what it proposes by itself, and its outside integrations."""
+"""Assembles one node from its parts, and holds what a node does by itself, such as proposing and forwarding."""

@@ -1,8 +1,8 @@
-"""Proposes what follows from the facts, without a caller. It runs on the leader only.
+"""Proposes the transitions that follow from facts and from the passing of time. It runs only on the leader.
 
 Guards read facts, but a new fact changes no state by itself: someone must propose the transition. This module compares
-each project with the facts. It tries on committed state whether a duty of the node role would be accepted, and if so
-proposes it with the node's key.
+each project with the facts. It tests on committed state whether a transition that is the node's job would be accepted,
+and if so proposes it with the node's key.
 
 Facts undo only what facts did: whatever a person signed stays until a person signs otherwise. The guards enforce that,
 so it holds for every signer.
@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from math import inf
 from typing import Any, NamedTuple
 
-from cluster.node.automatic_votes import is_present, profiles
+from cluster.node.automatic_votes import build_council_inputs, is_agent_present
 from cluster.providers.environment import is_from_receiver
 from cluster.providers.provider import Leadership
 from cluster.providers.whoosh_settings import PREFIX
@@ -46,17 +46,21 @@ GAP_MS = 1_500
 
 
 class ProjectSummary(NamedTuple):
-    """The few values that show quickly whether a duty can be due. ``health`` comes from the newest fact, if there is
-    one that concerns the environment."""
+    """The few values of a project that show cheaply whether an automatic transition may be due.
+
+    ``health`` is the status in the newest health fact, or None if no fact applies to the environment.
+    """
 
     regions: ProjectRegions
     licensed: bool
     health: str | None
 
 
-class Duty(NamedTuple):
-    """A transition that the node role must propose when it is due. ``may_be_due`` is a cheap first test; the guards
-    decide."""
+class AutomaticTransition(NamedTuple):
+    """A transition that the leader proposes by itself when it is due.
+
+    ``may_be_due`` is only a cheap first test. The transition's guards make the decision.
+    """
 
     transition: str
     may_be_due: Callable[[ProjectSummary], bool]
@@ -67,48 +71,62 @@ def _no_inputs(_: ProjectRegions, __: Machine) -> dict[str, Any]:
     return {}
 
 
-def _health_is_news(seen: ProjectSummary) -> bool:
-    """Whether the environment is healthy, and that changes the phase or the content for which it was found healthy.
-    What an operator took out of service stays so."""
-    held, pinned = seen.regions.environment, seen.regions.ingestion.content_hash
-    if not pinned or held.withdrawn_by:
+def _should_mark_healthy(summary: ProjectSummary) -> bool:
+    """Return whether ENVIRONMENT_HEALTHY would change the environment's phase, or the content it was found healthy for.
+
+    An environment that an operator took out of service stays out of service.
+    """
+    environment, pinned = summary.regions.environment, summary.regions.ingestion.content_hash
+    if not pinned or environment.withdrawn_by:
         return False
-    if seen.health is None:  # without assets and without a report, nothing can keep it out of service
-        return held.phase == "DEGRADED" and not held.assets
-    in_phase = held.phase in ("HEALTHCHECK", "DEGRADED") or (held.phase == "READY" and held.basis != pinned)
-    return seen.health == "green" and in_phase
+    if summary.health is None:  # without assets or a health report, nothing keeps it out of service
+        return environment.phase == "DEGRADED" and not environment.assets
+    in_phase = environment.phase in ("HEALTHCHECK", "DEGRADED") or (
+        environment.phase == "READY" and environment.basis != pinned
+    )
+    return summary.health == "green" and in_phase
 
 
-def _council_sits(seen: ProjectSummary) -> bool:
-    return seen.regions.lifecycle.phase == "EXECUTION" and bool(seen.regions.council.members)
+def _is_council_seated(summary: ProjectSummary) -> bool:
+    return summary.regions.lifecycle.phase == "EXECUTION" and bool(summary.regions.council.members)
 
 
-def _council_is_asked_for(seen: ProjectSummary) -> bool:
-    wanted, phases = seen.regions.meta.formation, (seen.regions.lifecycle.phase, seen.regions.council.phase)
+def _is_council_requested(summary: ProjectSummary) -> bool:
+    wanted, phases = summary.regions.meta.formation, (summary.regions.lifecycle.phase, summary.regions.council.phase)
     return wanted is not None and phases == ("PROJECT_LIFECYCLE", "PLAN_ROLES")
 
 
-def _profiles(regions: ProjectRegions, machine: Machine) -> dict[str, Any]:
+def _build_requested_council_inputs(regions: ProjectRegions, machine: Machine) -> dict[str, Any]:
     assert regions.meta.formation is not None
-    return profiles(machine.registry, regions.meta.planned_roles, regions.meta.formation)
+    return build_council_inputs(machine.registry, regions.meta.planned_roles, regions.meta.formation)
 
 
-DUTIES = (
-    Duty(
+AUTOMATIC_TRANSITIONS = (
+    AutomaticTransition(
         "BOOT_CONFIGURED",
         lambda s: s.regions.boot.phase == "UNINITIALIZED",
         lambda _, machine: {"chart_hash": machine.chart.hash},
     ),
-    Duty("BOOT_LICENSE_GRANTED", lambda s: s.licensed and s.regions.boot.phase == "LICENSE_CHECK", _no_inputs),
-    Duty("LICENSE_RENEWED", lambda s: s.licensed and s.regions.license.phase in ("GRACE", "EXPIRED"), _no_inputs),
+    AutomaticTransition(
+        "BOOT_LICENSE_GRANTED", lambda s: s.licensed and s.regions.boot.phase == "LICENSE_CHECK", _no_inputs
+    ),
+    AutomaticTransition(
+        "LICENSE_RENEWED", lambda s: s.licensed and s.regions.license.phase in ("GRACE", "EXPIRED"), _no_inputs
+    ),
     # This comes before the grace period, because a denied license gets none.
-    Duty("LICENSE_EXPIRED", lambda s: not s.licensed and s.regions.license.phase in ("ACTIVE", "GRACE"), _no_inputs),
-    Duty("LICENSE_GRACE", lambda s: not s.licensed and s.regions.license.phase == "ACTIVE", _no_inputs),
-    Duty("COUNCIL_PROFILES_LOADED", _council_is_asked_for, _profiles),
-    Duty("EXECUTION_QUORUM_LOST", lambda s: s.regions.recovery.phase == "STEADY" and _council_sits(s), _no_inputs),
-    Duty("CONTROL_RECOVERED", lambda s: s.regions.recovery.phase == "RECOVERY", _no_inputs),
-    Duty("ENVIRONMENT_HEALTHY", _health_is_news, lambda r, _: {"content_hash": r.ingestion.content_hash}),
-    Duty(
+    AutomaticTransition(
+        "LICENSE_EXPIRED", lambda s: not s.licensed and s.regions.license.phase in ("ACTIVE", "GRACE"), _no_inputs
+    ),
+    AutomaticTransition("LICENSE_GRACE", lambda s: not s.licensed and s.regions.license.phase == "ACTIVE", _no_inputs),
+    AutomaticTransition("COUNCIL_PROFILES_LOADED", _is_council_requested, _build_requested_council_inputs),
+    AutomaticTransition(
+        "EXECUTION_QUORUM_LOST", lambda s: s.regions.recovery.phase == "STEADY" and _is_council_seated(s), _no_inputs
+    ),
+    AutomaticTransition("CONTROL_RECOVERED", lambda s: s.regions.recovery.phase == "RECOVERY", _no_inputs),
+    AutomaticTransition(
+        "ENVIRONMENT_HEALTHY", _should_mark_healthy, lambda r, _: {"content_hash": r.ingestion.content_hash}
+    ),
+    AutomaticTransition(
         "ENVIRONMENT_DEGRADED",
         lambda s: s.health not in (None, "green") and s.regions.environment.phase in ("HEALTHCHECK", "READY"),
         lambda _, __: {"reason": "health facts are not green"},
@@ -117,12 +135,12 @@ DUTIES = (
 
 
 class AutomaticProposals:
-    """Checks all projects in turn and proposes what is due.
+    """Checks all projects in turn, and proposes the transitions that are due.
 
     Args:
         leadership: signs and submits proposals in this term.
-        boots_default: whether to boot ``default`` as well.
-        waiting: returns {member: incarnation} of the new stores that wait to replace lost ones.
+        boots_default: whether to boot the project ``default`` as well.
+        rejoining_stores: returns {member: incarnation} of the new stores that wait to replace lost ones.
     """
 
     def __init__(
@@ -130,116 +148,129 @@ class AutomaticProposals:
         leadership: Leadership,
         *,
         boots_default: bool,
-        waiting: Callable[[], Mapping[str, str]] = dict,
+        rejoining_stores: Callable[[], Mapping[str, str]] = dict,
     ) -> None:
         self._leadership = leadership
         self._machine = leadership.machine
         self._clock = leadership.clock
         self._boots_default = boots_default
-        self._waiting = waiting
-        self._moved: dict[str, None] = {}
+        self._rejoining_stores = rejoining_stores
+        self._changed_projects: dict[str, None] = {}
         self._bell = Bell()
         self._unswept: list[str] = []
         self._began_ms = leadership.now_ms
-        self._open_since: dict[str, float] = {}
-        """For each project that was on hold in this term: when that ended, or infinity."""
+        self._hold_ended_ms: dict[str, float] = {}
+        """For each project that was on hold in this term, the time when the hold ended, or infinity while it lasts."""
         self._awake_ms = self._began_ms
         """When this node was last seen to run."""
         self._gap_ended_ms = self._gap_grace_ends_ms = 0
 
     def on_applied(self, applied: Applied) -> None:
-        """Check the projects that this entry changed before all others."""
-        self._moved.update(dict.fromkeys(record.project for record, _ in applied.records))
-        if self._moved:
+        """Mark the projects that a log entry has changed, so that they are checked before all others."""
+        self._changed_projects.update(dict.fromkeys(record.project for record, _ in applied.records))
+        if self._changed_projects:
             self._bell.ring()
 
     async def run(self) -> None:
-        """Propose what is due, until cancelled: first for changed projects, then for all others in turn."""
+        """Propose the transitions that are due, until cancelled: first for changed projects, then for all in turn."""
         sweep_at = self._clock.monotonic()
         while True:
-            if not self._moved:
+            if not self._changed_projects:
                 await self._bell.rest(self._clock, sweep_at - self._clock.monotonic())
-            self._note_gap()
-            moved, self._moved = self._moved, {}
-            projects = list(moved)
+            self._detect_suspension()
+            changed, self._changed_projects = self._changed_projects, {}
+            projects = list(changed)
             if self._clock.monotonic() >= sweep_at:
                 sweep_at = self._clock.monotonic() + SWEEP_SECONDS
-                projects += [project for project in self._next_slice() if project not in moved]
-            items = await self._due_items(projects)
+                projects += [project for project in self._take_next_sweep_batch() if project not in changed]
+            items = await self._collect_due_proposals(projects)
             if items:
                 await self._leadership.submit(items)
-            if moved:
+            if changed:
                 await self._clock.sleep(PACE_SECONDS)
 
-    async def _due_items(self, projects: Iterable[str]) -> list[Item]:
+    async def _collect_due_proposals(self, projects: Iterable[str]) -> list[Item]:
         items: list[Item] = []
         registry = self._machine.registry
         licensed = is_active(registry.fact("license", registry.cluster_id), self._leadership.now_ms)
         for number, project_id in enumerate(projects, 1):
             if len(items) >= BATCH_MAX:
-                self._moved[project_id] = None
-            elif item := next(self._due(project_id, licensed), None):
+                self._changed_projects[project_id] = None
+            elif item := next(self._find_due_proposals(project_id, licensed), None):
                 items.append(item)
             if number % PROJECTS_BETWEEN_PAUSES == 0:
                 await self._clock.sleep(0)  # let callers go first
         return items
 
-    def _next_slice(self) -> list[str]:
-        """The next slice of all projects, so that time and facts reach each of them in turn. They are listed once for
-        each turn, because that takes long if there are many."""
+    def _take_next_sweep_batch(self) -> list[str]:
+        """Return the next projects of the sweep that visits every project in turn.
+
+        The projects are listed only once per sweep, because that takes long if there are many.
+        """
         waiting = self._unswept or self._machine.project_ids()
         self._unswept = waiting[SWEEP_PROJECTS:]
         return waiting[:SWEEP_PROJECTS]
 
-    def _due(self, project_id: str, licensed: bool) -> Iterator[Item]:
-        """What committed state would accept now: one item per project and round, since the next depends on the new
-        state."""
+    def _find_due_proposals(self, project_id: str, licensed: bool) -> Iterator[Item]:
+        """Yield the signed proposals for a project that the committed state would accept now.
+
+        The caller submits only the first, because the others would have to be signed for the new state.
+        """
         project = self._machine.project(project_id)
         if project is None:
             return
         if not isinstance(project.regions, ProjectRegions):
             if (change := project.regions.members.change) and change.sealed_at:
-                yield from self._if_accepted(project, FINISHED, {"begun_at": change.begun_at})
-            for node, incarnation in sorted(self._waiting().items()):
-                yield from self._if_accepted(project, "MEMBER_REJOINED", {"node": node, "incarnation": incarnation})
+                yield from self._sign_if_acceptable(project, FINISHED, {"begun_at": change.begun_at})
+            for node, incarnation in sorted(self._rejoining_stores().items()):
+                yield from self._sign_if_acceptable(
+                    project, "MEMBER_REJOINED", {"node": node, "incarnation": incarnation}
+                )
             return
         if project.regions.lifecycle.phase == "TERMINATED":
             return
-        self._note_hold(project)
-        seen = ProjectSummary(project.regions, licensed, self._health(project_id, project.regions))
-        for duty in DUTIES:
-            if duty.may_be_due(seen) and (self._boots_default or not self._is_default_boot(project_id, duty)):
-                inputs = duty.inputs(seen.regions, self._machine)
-                yield from self._if_accepted(project, duty.transition, inputs)
-        for name, behalf in self._expired_tasks(project_id, seen.regions):
-            yield from self._if_accepted(project, "EXECUTION_TASK_RELEASED", {"task": name}, behalf=behalf)
-        for name, task in self._ended_claims(project_id, seen.regions):
+        self._track_hold(project)
+        summary = ProjectSummary(project.regions, licensed, self._get_health_status(project_id, project.regions))
+        for automatic in AUTOMATIC_TRANSITIONS:
+            if automatic.may_be_due(summary) and (
+                self._boots_default or not self._is_default_boot(project_id, automatic)
+            ):
+                inputs = automatic.inputs(summary.regions, self._machine)
+                yield from self._sign_if_acceptable(project, automatic.transition, inputs)
+        for name, behalf in self._find_expired_plan_tasks(project_id, summary.regions):
+            yield from self._sign_if_acceptable(project, "EXECUTION_TASK_RELEASED", {"task": name}, behalf=behalf)
+        for name, task in self._find_expired_board_claims(project_id, summary.regions):
             behalf = task.owner if task.owner.startswith(PREFIX) else None
-            inputs = {"task": name, "reason": f"{task.agent} was not heard in time", **self._lost_lease()}
-            yield from self._if_accepted(project, "TASK_RETURNED", inputs, behalf=behalf)
-        for inputs in self._elections_of_lost_nodes(seen.regions):
-            yield from self._if_accepted(project, "COUNCIL_PROFILES_LOADED", inputs)
-        for role, claimant in self._claims_of_lost_agents(seen.regions):
-            yield from self._if_accepted(project, "COUNCIL_ROLE_RELEASED", {"role": role}, behalf=claimant)
+            inputs = {"task": name, "reason": f"{task.agent} was not heard in time", **self._build_lost_lease_inputs()}
+            yield from self._sign_if_acceptable(project, "TASK_RETURNED", inputs, behalf=behalf)
+        for inputs in self._find_elections_to_restart(summary.regions):
+            yield from self._sign_if_acceptable(project, "COUNCIL_PROFILES_LOADED", inputs)
+        for role, claimant in self._find_abandoned_role_claims(summary.regions):
+            yield from self._sign_if_acceptable(project, "COUNCIL_ROLE_RELEASED", {"role": role}, behalf=claimant)
 
-    def _health(self, project_id: str, regions: ProjectRegions) -> str | None:
-        """The last reported health. What the receiver said does not concern a project without assets."""
+    def _get_health_status(self, project_id: str, regions: ProjectRegions) -> str | None:
+        """Return the status in the project's newest health fact, or None if there is none.
+
+        A report of the effect receiver is ignored if the project has no assets.
+        """
         registry = self._machine.registry
         fact = registry.fact("health", project_id)
         if fact is None or (not regions.environment.assets and is_from_receiver(registry, fact)):
             return None
         return str(fact.body["status"])
 
-    def _is_default_boot(self, project_id: str, duty: Duty) -> bool:
-        """Whether this duty boots ``default``. In a development cluster the first caller does that, as the v1.0.0 guide
-        shows."""
-        return project_id == DEFAULT_PROJECT and duty.transition.startswith("BOOT_")
+    def _is_default_boot(self, project_id: str, automatic: AutomaticTransition) -> bool:
+        """Return whether this transition boots the project ``default``.
 
-    def _if_accepted(
+        In a development cluster, the first caller does that instead, as the guide of v1.0.0 shows.
+        """
+        return project_id == DEFAULT_PROJECT and automatic.transition.startswith("BOOT_")
+
+    def _sign_if_acceptable(
         self, project: Project, transition: str, inputs: dict[str, Any], *, behalf: str | None = None
     ) -> Iterator[Item]:
         shape = self._machine.chart.of(project.id).transitions.get(transition)
-        if shape is None:  # a chart of this build has it, the one in force does not
+        if shape is None:  # this build knows the transition, but the active statechart does not
             return
         epoch = project.regions.epoch.get(SERVED[type(project.regions)][shape.region], 0)
         key = f"{STEWARD_KEY}{transition}:{epoch}"
@@ -251,70 +282,80 @@ class AutomaticProposals:
         if isinstance(outcome, Accepted) and not outcome.duplicate:
             yield item
 
-    def _expired_tasks(self, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, str | None]]:
-        """Tasks of the plan whose claim may have expired, or whose keyless agent has stopped reporting. Each comes with
-        the agent in whose name it is returned."""
+    def _find_expired_plan_tasks(self, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, str | None]]:
+        """Yield the council's tasks whose claim may have expired, or whose keyless agent has stopped reporting.
+
+        Each comes with the agent on whose behalf it is released, or with None if the node releases it in its own name.
+        """
         if regions.execution.phase != "WORK":
             return
         now_ms = self._leadership.now_ms
         for name, task in regions.execution.tasks.items():
-            if task.state == "CLAIMED" and self._is_gone(task.owner):
+            if task.state == "CLAIMED" and self._has_agent_timed_out(task.owner):
                 yield name, task.owner
-            elif _may_be_expired(task, now_ms) and self._could_be_heard(project_id, 0):
+            elif _may_be_expired(task, now_ms) and self._could_agent_report(project_id, 0):
                 yield name, None
 
-    def _ended_claims(self, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, BoardTask]]:
-        """Claims that were not extended, and claims of keyless agents that have stopped reporting."""
+    def _find_expired_board_claims(self, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, BoardTask]]:
+        """Yield the claimed tasks of the board whose lease has expired, or whose keyless agent has stopped
+        reporting."""
         now_ms = self._leadership.now_ms
         for name, task in regions.tasks.entries.where(_is_claimed):
-            has_ended = task.expires_ms <= now_ms and self._could_be_heard(project_id, task.since_ms)
-            if has_ended or self._is_gone(task.owner):
+            has_ended = task.expires_ms <= now_ms and self._could_agent_report(project_id, task.since_ms)
+            if has_ended or self._has_agent_timed_out(task.owner):
                 yield name, task
 
-    def _lost_lease(self) -> dict[str, Any]:
-        """The inputs of TASK_RETURNED that say that a lease was lost. Before statechart 5, that is a failure."""
+    def _build_lost_lease_inputs(self) -> dict[str, Any]:
+        """Build the inputs of TASK_RETURNED that report a lost lease. Before statechart 5, that counts as a failure."""
         if "TASK_ATTEMPT_RECORDED" not in self._machine.chart.project.transitions:
             return {"failed": True}
         return {"outcome": AttemptOutcome.INTERRUPTED.value, "cause": AttemptCause.LEASE.value}
 
-    def _elections_of_lost_nodes(self, regions: ProjectRegions) -> Iterator[dict[str, Any]]:
-        """A new election where the electors are nodes and too few of them still exist, as after a restore. After a
-        change of members, the present nodes take the place of removed ones."""
+    def _find_elections_to_restart(self, regions: ProjectRegions) -> Iterator[dict[str, Any]]:
+        """Yield the inputs for a new election, if the electors are nodes and the current election is outdated.
+
+        That is so if too few of them still exist, as after a restore, or if one of them was removed by a change of
+        members.
+        """
         council, registry = regions.council, self._machine.registry
         if council.phase != "ELECT" or council.formation is None:
             return
-        known = registry.cluster.identities.entries
-        nodes = [known[elector] for elector in council.electorate if "node" in known[elector].roles]
+        identities = registry.cluster.identities.entries
+        nodes = [identities[elector] for elector in council.electorate if "node" in identities[elector].roles]
         left = sum(not node.revoked for node in nodes)
         if len(nodes) == len(council.electorate) and (left < council.threshold or any(node.retired for node in nodes)):
-            yield profiles(registry, council.planned_roles, council.formation)
+            yield build_council_inputs(registry, council.planned_roles, council.formation)
 
-    def _claims_of_lost_agents(self, regions: ProjectRegions) -> Iterator[tuple[str, str]]:
-        """(role, claimant) of agents that a node reported and that were not heard for `whoosh.agent_seconds`. An agent
-        with a key of its own need not report, so its claim stays."""
+    def _find_abandoned_role_claims(self, regions: ProjectRegions) -> Iterator[tuple[str, str]]:
+        """Yield the role and the claimant for each keyless agent that has not reported for `whoosh.agent_seconds`.
+
+        An agent with a key of its own need not report, so its claim stays.
+        """
         if regions.council.phase != "ELECT":
             return
         for role, claim in sorted(regions.council.claims.items()):
-            if self._is_gone(claim.principal):
+            if self._has_agent_timed_out(claim.principal):
                 yield role, claim.principal
 
-    def _is_gone(self, principal: str) -> bool:
-        """Whether this is an agent without a key that was not heard for too long."""
-        if not principal.startswith(PREFIX) or is_present(self._machine.registry, principal, self._leadership.now_ms):
+    def _has_agent_timed_out(self, principal: str) -> bool:
+        """Return whether the principal is an agent without a key that has not reported for too long."""
+        if not principal.startswith(PREFIX) or is_agent_present(
+            self._machine.registry, principal, self._leadership.now_ms
+        ):
             return False
         fact = self._machine.registry.fact("agent", principal)
-        return self._could_be_heard("", 0 if fact is None else fact.observed_at)
+        return self._could_agent_report("", 0 if fact is None else fact.observed_at)
 
-    def _note_hold(self, project: Project) -> None:
-        """Note whether a project is on hold, so that its agents cannot extend their claims."""
+    def _track_hold(self, project: Project) -> None:
+        """Track whether a project is on hold, because its agents cannot renew their claims during that time."""
         shape = self._machine.chart.of(project.id).transitions.get("TASK_RETURNED")
         if shape is not None and any(holds(shape, project)):
-            self._open_since[project.id] = inf
-        elif self._open_since.get(project.id) == inf:
-            self._open_since[project.id] = self._leadership.now_ms
+            self._hold_ended_ms[project.id] = inf
+        elif self._hold_ended_ms.get(project.id) == inf:
+            self._hold_ended_ms[project.id] = self._leadership.now_ms
 
-    def _note_gap(self) -> None:
-        """Notice if this node has not run for a while, and give agents time to be heard again.
+    def _detect_suspension(self) -> None:
+        """Detect that this node has not run for a while, and give the agents time to report again.
 
         They get as long as the gap lasted, up to GRACE_MS. A fixed time would let a busy node that stalls once a minute
         keep the claims of dead agents for ever.
@@ -325,13 +366,16 @@ class AutomaticProposals:
             self._gap_ended_ms = now_ms
             self._gap_grace_ends_ms = max(self._gap_grace_ends_ms, now_ms + min(gap_ms, GRACE_MS))
 
-    def _could_be_heard(self, project_id: str, last_ms: int) -> bool:
-        """Whether an agent that last reported at this time has had the chance to report again. No agent can report
-        while there is no leader, while the leader is frozen or asleep, or while the project is on hold."""
-        self._note_gap()  # the node may have been frozen in the middle of this sweep
+    def _could_agent_report(self, project_id: str, last_ms: int) -> bool:
+        """Return whether an agent that last reported at ``last_ms`` has had the chance to report again.
+
+        No agent can report while there is no leader, while the leader is frozen or asleep, or while the project is on
+        hold.
+        """
+        self._detect_suspension()  # the node may have been frozen in the middle of this sweep
         if last_ms < self._gap_ended_ms and self._awake_ms < self._gap_grace_ends_ms:
             return False
-        since_ms = max(self._began_ms, self._open_since.get(project_id, 0))
+        since_ms = max(self._began_ms, self._hold_ended_ms.get(project_id, 0))
         return last_ms >= since_ms or self._leadership.now_ms >= since_ms + GRACE_MS
 
 
@@ -340,5 +384,8 @@ def _is_claimed(task: BoardTask) -> bool:
 
 
 def _may_be_expired(task: Task, now_ms: int) -> bool:
-    """A cheap first test; the guard decides by the entry's stamp and the last beat."""
+    """Return whether a task's claim may have expired.
+
+    This is only a cheap first test. The guard decides by the log entry's timestamp and the last beat.
+    """
     return task.state == "CLAIMED" and bool(task.expires_beat or (task.expires_ms and task.expires_ms <= now_ms))

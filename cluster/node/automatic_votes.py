@@ -7,8 +7,8 @@ only, so a node repeats its vote while the election lasts; providers/hmmm_votes.
 The leader alone does not seat a council, because one key could then seat anybody. Agents that hold no keys do not vote,
 because a node would have to sign for them.
 
-This module must never vote for a set that it has not checked in its own state, nor for a council whose electors are
-people.
+This module must never vote for a set of council members that it has not checked in its own state, nor for a council
+whose electors are people.
 """
 
 from __future__ import annotations
@@ -31,21 +31,23 @@ from swoosh.quorum import Vote
 from swoosh.regions.council import Poll, poll
 from swoosh.state import Council, Formation, ProjectRegions
 
-LOOK_SECONDS, REST_SECONDS = 0.25, 60.0
+CHECK_SECONDS, IDLE_SECONDS = 0.25, 60.0
 REPEAT_SECONDS = 2.0
 PROJECTS_BETWEEN_PAUSES = 16
-POLL_SECONDS = 2.0
+VOTE_TIMEOUT_SECONDS = 2.0
 
 _log = structlog.get_logger(__name__)
 
 SendVote = Callable[[str, Vote | None, float], Awaitable[TallyResult]]
-"""`Submitter.poll`."""
+"""Sends a vote on a project's council to the leader, as `Submitter.tally_votes` does."""
 
 
-def profiles(registry: Registry, roles: tuple[str, ...], formation: Formation) -> dict[str, Any]:
-    """The inputs of COUNCIL_PROFILES_LOADED for a council that the cluster forms: a majority of its members decides."""
+def build_council_inputs(registry: Registry, roles: tuple[str, ...], formation: Formation) -> dict[str, Any]:
+    """Build the inputs of COUNCIL_PROFILES_LOADED for a council that a majority of the nodes will elect."""
     entries = registry.cluster.identities.entries.items()
-    nodes = sorted(name for name, held in entries if {"node", "elector"} <= set(held.roles) and not held.revoked)
+    nodes = sorted(
+        name for name, identity in entries if {"node", "elector"} <= set(identity.roles) and not identity.revoked
+    )
     return {
         "roles": list(roles),
         "electorate": nodes,
@@ -55,7 +57,7 @@ def profiles(registry: Registry, roles: tuple[str, ...], formation: Formation) -
 
 
 def formation_inputs(formation: Formation) -> dict[str, Any]:
-    """A formation as the input of a transition. Unset values are left out, since older statecharts refuse them."""
+    """Convert a `Formation` to the input of a transition. Leave out unset values, which older statecharts refuse."""
     inputs: dict[str, Any] = {"optional_roles": list(formation.optional_roles), "until_ms": formation.until_ms}
     if formation.project_name:
         inputs["project_name"] = formation.project_name
@@ -64,8 +66,8 @@ def formation_inputs(formation: Formation) -> dict[str, Any]:
     return inputs
 
 
-def is_present(registry: Registry, principal: str, now_ms: int) -> bool:
-    """Whether an agent is registered: with a key of its own, or by a fact that has not expired."""
+def is_agent_present(registry: Registry, principal: str, now_ms: int) -> bool:
+    """Return whether an agent is registered, either with a key of its own or by a fact that has not expired."""
     identity, fact = registry.identity(principal), registry.fact("agent", principal)
     return (identity is not None and "agent" in identity.roles) or (fact is not None and now_ms < fact.expires_at)
 
@@ -77,62 +79,67 @@ class AutomaticVotes:
         self._signer, self._send_vote, self._machine, self._clock = signer, send_vote, signer.machine, signer.clock
         self._watched = Watchlist()
         self._bell = Bell()
-        self._said: dict[str, tuple[Poll, float]] = {}
+        self._last_votes: dict[str, tuple[Poll, float]] = {}
         """The last vote on each project, and when it was sent."""
 
     def on_applied(self, applied: Applied) -> None:
-        """Look again at the projects that changed: a council may be forming there."""
+        """Watch the projects that a log entry has changed, because they may have started to form a council."""
         self._watched.mark_active(record.project for record, _ in applied.records)
         if self._watched:
             self._bell.ring()
 
     async def run(self) -> None:
-        """Vote until cancelled."""
+        """Vote on each council that is being formed once its roles are filled, until cancelled."""
         self._watched.mark_active(self._machine.project_ids())
         while True:
             for number, project_id in enumerate(self._watched.start_pass(), 1):
-                await self._look(project_id)
+                await self._vote_if_due(project_id)
                 if number % PROJECTS_BETWEEN_PAUSES == 0:
                     await self._clock.sleep(0)
             if not self._watched:
-                await self._bell.rest(self._clock, REST_SECONDS)
-            await self._clock.sleep(LOOK_SECONDS)
+                await self._bell.rest(self._clock, IDLE_SECONDS)
+            await self._clock.sleep(CHECK_SECONDS)
 
-    async def _look(self, project_id: str) -> None:
-        council = self._forming(project_id)
+    async def _vote_if_due(self, project_id: str) -> None:
+        council = self._get_forming_council(project_id)
         if council is None:
             self._watched.drop(project_id)
-            self._said.pop(project_id, None)
+            self._last_votes.pop(project_id, None)
             return
-        asked = self._asked(project_id, council)
-        if asked is None:
+        motion_poll = self._find_poll_to_approve(project_id, council)
+        if motion_poll is None:
             self._watched.mark_idle(project_id)
             return
-        if not self._is_due(project_id, asked):
+        if not self._is_vote_due(project_id, motion_poll):
             return
-        self._said[project_id] = (asked, self._clock.monotonic())
-        polled = await self._send_vote(
-            project_id, self._signer.sign_vote(asked), self._clock.monotonic() + POLL_SECONDS
+        self._last_votes[project_id] = (motion_poll, self._clock.monotonic())
+        tally = await self._send_vote(
+            project_id, self._signer.sign_vote(motion_poll), self._clock.monotonic() + VOTE_TIMEOUT_SECONDS
         )
-        if isinstance(polled, Refused):
-            _log.info("vote not counted", project=project_id, election=asked.election, reasons=polled.reasons)
+        if isinstance(tally, Refused):
+            _log.info("vote not counted", project=project_id, election=motion_poll.election, reasons=tally.reasons)
 
-    def _forming(self, project_id: str) -> Council | None:
+    def _get_forming_council(self, project_id: str) -> Council | None:
         project = self._machine.project(project_id)
         if project is None or not isinstance(project.regions, ProjectRegions):
             return None
         council = project.regions.council
         return council if council.phase == "ELECT" and council.formation is not None else None
 
-    def _asked(self, project_id: str, council: Council) -> Poll | None:
-        """What this node may vote for now. None while a role is open or its agent is missing."""
+    def _find_poll_to_approve(self, project_id: str, council: Council) -> Poll | None:
+        """Return the poll in which this node may approve the council now.
+
+        Return None while a role is open or its agent is missing, or if this node is no elector.
+        """
         registry = self._machine.registry
-        found = poll(project_id, council, quorum.APPROVE, registry.cluster.identities.entries.get)
-        if isinstance(found, Refused) or found.lacking or self._signer.principal not in found.electors:
+        approval = poll(project_id, council, quorum.APPROVE, registry.cluster.identities.entries.get)
+        if isinstance(approval, Refused) or approval.lacking or self._signer.principal not in approval.electors:
             return None
         now_ms = self._signer.now_ms
-        return found if all(is_present(registry, each.principal, now_ms) for each in found.members) else None
+        return (
+            approval if all(is_agent_present(registry, each.principal, now_ms) for each in approval.members) else None
+        )
 
-    def _is_due(self, project_id: str, asked: Poll) -> bool:
-        said, at = self._said.get(project_id, (None, 0.0))
-        return said != asked or self._clock.monotonic() >= at + REPEAT_SECONDS
+    def _is_vote_due(self, project_id: str, motion_poll: Poll) -> bool:
+        last_poll, at = self._last_votes.get(project_id, (None, 0.0))
+        return last_poll != motion_poll or self._clock.monotonic() >= at + REPEAT_SECONDS

@@ -10,17 +10,17 @@ from cluster.runtime import exits
 
 
 class BackgroundTasks:
-    """The tasks that run until they end or the node stops."""
+    """Keeps track of a node's background tasks, which run until they end or the node stops."""
 
     def __init__(self) -> None:
         self._tasks: dict[asyncio.Task[None], None] = {}
-        """Not a set: the simulation needs them to be cancelled in the same order in every run."""
+        """This is not a set, because the simulation needs the tasks to be cancelled in the same order in every run."""
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        """Run ``work`` in the background."""
+        """Run a coroutine as a background task. If it raises an exception, the process ends."""
         task = asyncio.get_running_loop().create_task(work)
         self._tasks[task] = None
-        task.add_done_callback(self._ended)
+        task.add_done_callback(self._on_task_done)
         return task
 
     def cancel(self) -> None:
@@ -28,7 +28,7 @@ class BackgroundTasks:
         for task in self._tasks:
             task.cancel()
 
-    def _ended(self, task: asyncio.Task[None]) -> None:
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
         self._tasks.pop(task, None)
         if not task.cancelled() and (error := task.exception()) is not None:
             exits.unforeseen("a background task of the node raised an unexpected exception", error)

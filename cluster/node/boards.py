@@ -18,41 +18,41 @@ from swoosh.retention import erasure_of
 from swoosh.state import BoardTask, MergeQueue, Project, ProjectUsage, Tasks, as_project
 
 VERSIONS_MAX = 4_096
-"""How many earlier versions a node keeps, of all boards together. Each takes a few KiB, since versions share what
-they have in common."""
+"""A node keeps this many earlier versions, of all boards together. Each takes a few KiB, since versions share what they
+have in common."""
 SLICE = 500
 EXAMINED_MAX = 200
 UNUSED = "unused"
 """The version of a board on which no step was taken yet. It has no hash."""
 
 
-def version_of(project: Project) -> str:
-    """The version of a project's board: the hash of its region Tasks."""
+def board_version(project: Project) -> str:
+    """Return the version of a project's board, which is the hash of its region `Tasks`."""
     return project.region_hashes.get("Tasks", UNUSED)
 
 
 def _has_board(project: Project) -> bool:
-    return version_of(project) != UNUSED and erasure_of(project.regions) is None
+    return board_version(project) != UNUSED and erasure_of(project.regions) is None
 
 
 class BoardVersions:
-    """The recent versions of the boards that somebody has read on this node.
+    """Caches the recent versions of each board that has been read on this node.
 
-    It keeps every version that the node has applied since, not only those that it has served. So a reader may bring a
-    version that it got from another node.
+    From the first read on, it keeps every version that the node applies, and not only those that it serves. So a reader
+    may bring a version that it got from another node.
     """
 
     def __init__(self) -> None:
         self._current: dict[str, tuple[str, Tasks]] = {}
         self._earlier: OrderedDict[tuple[str, str], Tasks] = OrderedDict()
 
-    def follows(self, project_id: str) -> bool:
-        """Whether the versions of this project's board are kept."""
+    def is_tracked(self, project_id: str) -> bool:
+        """Return whether the versions of this project's board are kept."""
         return project_id in self._current
 
-    def note(self, project: Project) -> None:
-        """Keep the present version of a board, and follow the board from now on."""
-        version, last = version_of(project), self._current.get(project.id)
+    def record_version(self, project: Project) -> None:
+        """Record the current version of a project's board, and track the board from now on."""
+        version, last = board_version(project), self._current.get(project.id)
         self._current[project.id] = version, as_project(project.regions).tasks
         if last is not None and last[0] != version:
             self._earlier[project.id, last[0]] = last[1]
@@ -66,48 +66,54 @@ class BoardVersions:
             del self._earlier[key]
 
     def find(self, project: Project, version: str) -> Tasks | None:
-        """The project's board as it was at a version; None if this node does not know it."""
-        self.note(project)
-        if version == version_of(project):
+        """Return the project's board as it was at a version, or None if this node does not have that version."""
+        self.record_version(project)
+        if version == board_version(project):
             return as_project(project.regions).tasks
         return self._earlier.get((project.id, version))
 
 
 class IndexedBoards:
-    """The tasks of each board that was read, in the order in which they were added, and with the SDK's index."""
+    """Caches the tasks of each board that was read, in the order of their addition and with the SDK's index."""
 
     def __init__(self) -> None:
         self._latest: dict[str, tuple[MerkleMap[BoardTask], IndexedTasks]] = {}
 
     def forget(self, project_id: str) -> None:
-        """Drop what is kept of a project's board."""
+        """Drop the cached tasks of a project's board."""
         self._latest.pop(project_id, None)
 
-    def snapshot(self, project: Project, *, keep: bool = True) -> Generator[None, None, Snapshot]:
-        """The project's board. At each yield, the caller can do something else. Later calls do not change the result.
+    def build_snapshot(self, project: Project, *, keep: bool = True) -> Generator[None, None, Snapshot]:
+        """Build a snapshot of the project's board, and yield between steps so that the caller can do other work.
 
-        With ``keep``, the next call for this project costs only as much as the changes since.
+        Later calls do not change the result. With ``keep``, the next call for this project costs only as much as the
+        changes since.
         """
         board = as_project(project.regions).tasks
-        known = self._latest.get(project.id)
-        tasks = _updated(*known, board.entries) if known else None
+        cached = self._latest.get(project.id)
+        tasks = _apply_changes(*cached, board.entries) if cached else None
         if tasks is None:
-            tasks = yield from _indexed(board.entries)
+            tasks = yield from _build_index(board.entries)
         if keep:
             self._latest[project.id] = board.entries, tasks
         queue, usage = board.queue or MergeQueue(), board.usage or ProjectUsage()
         return Snapshot(Seen(board.rules, tasks), queue, usage, board.pools or {})
 
 
-def _updated(before: MerkleMap[BoardTask], tasks: IndexedTasks, entries: MerkleMap[BoardTask]) -> IndexedTasks | None:
-    """The ``tasks`` of ``before`` with the changes since. None if those are many, or if ``entries`` are older."""
+def _apply_changes(
+    before: MerkleMap[BoardTask], tasks: IndexedTasks, entries: MerkleMap[BoardTask]
+) -> IndexedTasks | None:
+    """Update ``tasks`` with the changes from ``before`` to ``entries``.
+
+    Return None if there are many changes, or if ``entries`` is the older of the two.
+    """
     changes = dict(islice(entries.changes_since(before), SLICE + 1))
     if len(changes) > SLICE or None in changes.values():
         return None
     return tasks.with_changes(in_order_of_addition(changes)) if changes else tasks
 
 
-def _indexed(entries: MerkleMap[BoardTask]) -> Generator[None, None, IndexedTasks]:
+def _build_index(entries: MerkleMap[BoardTask]) -> Generator[None, None, IndexedTasks]:
     unsorted: dict[str, BoardTask] = {}
     remaining = entries.entries()
     while piece := dict(islice(remaining, SLICE)):
@@ -123,7 +129,10 @@ def _indexed(entries: MerkleMap[BoardTask]) -> Generator[None, None, IndexedTask
 
 
 class ProjectsWithBoards:
-    """Which projects have a board. A node loads a project only when it is needed, so they are found a few at a time."""
+    """Tracks which projects have a board.
+
+    A node loads a project only when it is needed, so existing boards are found a few at a time.
+    """
 
     def __init__(self) -> None:
         self._names: OrderedDict[str, None] = OrderedDict()
@@ -131,7 +140,7 @@ class ProjectsWithBoards:
 
     @property
     def names(self) -> list[str]:
-        """Those found so far, beginning with the one whose board has changed last."""
+        """The projects found so far, beginning with the one whose board changed last."""
         return list(reversed(self._names))
 
     @property
@@ -139,17 +148,20 @@ class ProjectsWithBoards:
         """Whether all projects were examined."""
         return self._unexamined == []
 
-    def note(self, project_id: str) -> None:
-        """A step was taken on the board of this project."""
+    def record_change(self, project_id: str) -> None:
+        """Record that a project's board has changed, which moves the project to the front of the list."""
         self._names[project_id] = None
         self._names.move_to_end(project_id)
 
     def forget(self, project_id: str) -> None:
-        """This project has no board any more."""
+        """Remove a project that no longer has a board."""
         self._names.pop(project_id, None)
 
-    def examine(self, machine: Machine) -> Generator[None, None, None]:
-        """Look at the next ``EXAMINED_MAX`` of the projects that existed at the first call, with a yield after each."""
+    def scan_next_projects(self, machine: Machine) -> Generator[None, None, None]:
+        """Check the next ``EXAMINED_MAX`` projects for a board, and yield after each.
+
+        The scan covers the projects that existed at the first call.
+        """
         if self._unexamined is None:
             self._unexamined = machine.project_ids()
         for _ in range(EXAMINED_MAX):

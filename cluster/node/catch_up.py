@@ -1,8 +1,9 @@
 """Fetches the log for a node that Raft does not serve: a new node, or a member of a configuration that has ended.
 
-Any node hands out the entries that it has applied, also one that was removed. Those are committed, so it does not
-matter where they come from, and fetching them acknowledges nothing. A batch never goes past a seal, and a removed node
-gets nothing from after its removal. If no log reaches back far enough, the node installs a snapshot.
+Any node serves the entries that it has applied, even a node that was removed. Those entries are committed, so it does
+not matter where they come from, and fetching them acknowledges nothing. A batch never goes past a seal, which is the
+entry that ends a configuration, and a removed node gets nothing from after its removal. If no log reaches back far
+enough, the node installs a snapshot.
 """
 
 from __future__ import annotations
@@ -22,23 +23,24 @@ from swoosh.state import Members
 
 FETCH_SECONDS = 5.0
 POLL_SECONDS = 0.1
-"""Between two fetches of a node that has caught up. What it lacks at the seal lengthens the pause of writes."""
-REST_SECONDS = 60.0
+"""The pause between two fetches of a node that has caught up. It is short, because writes pause longer if the node lags
+behind at the seal."""
+IDLE_SECONDS = 60.0
 
 
-class Fetched(msgspec.Struct, frozen=True):
-    """Entries from the index that was asked for, and where the sender's log begins."""
+class FetchedEntries(msgspec.Struct, frozen=True):
+    """The log entries from the requested index on, and the first index that the sender's log still has."""
 
     entries: list[Entry]
     first_index: int
 
 
-FETCH = PeerCall[int, Fetched]("/peer/members/entries", Decoder(int), Decoder(Fetched))
-"""The question is the last index that the asker has applied."""
+FETCH = PeerCall[int, FetchedEntries]("/peer/members/entries", Decoder(int), Decoder(FetchedEntries))
+"""The request holds the last index that its sender has applied."""
 
 
 class CatchUp:
-    """Both sides of fetching, for one node."""
+    """Fetches committed log entries from other nodes outside of Raft, and serves such requests from other nodes."""
 
     def __init__(
         self, raft: Raft, machine: Machine, greetings: Greetings, installer: Installer, peers: Peers, clock: Clock
@@ -50,46 +52,52 @@ class CatchUp:
     def _members(self) -> Members:
         return self._machine.registry.cluster.members
 
-    def hand_out(self, peer: str, applied: int) -> Fetched:
-        """The next entries for a node that has applied up to this index."""
+    def serve_entries(self, peer: str, applied: int) -> FetchedEntries:
+        """Return the next committed entries for a peer that has applied the log up to the index ``applied``."""
         members, raft = self._members, self._raft
         last = (members.retired or {}).get(peer, raft.applied_index)
         next_seal = next((seal for seal in members.seals or () if seal > applied), last)
-        return Fetched(raft.committed(applied, min(last, next_seal)), raft.first_index)
+        return FetchedEntries(raft.committed(applied, min(last, next_seal)), raft.first_index)
 
     async def run(self) -> None:
-        """Fetch whenever there is a node to fetch from, until cancelled."""
+        """Fetch entries whenever there is a node to fetch them from, until cancelled."""
         while True:
-            if not await self._fetch():
-                await self._greetings.bell.rest(self._clock, POLL_SECONDS if self._sources() else REST_SECONDS)
+            if not await self._fetch_batch():
+                await self._greetings.bell.rest(self._clock, POLL_SECONDS if self._list_sources() else IDLE_SECONDS)
 
-    def _sources(self) -> list[str]:
-        """The nodes to ask, the most advanced first. A member asks only those that know a later configuration."""
-        members, heard = self._members, self._greetings.heard
-        retired, least = members.retired or {}, members.config_epoch + self._raft.is_voter
+    def _list_sources(self) -> list[str]:
+        """Return the nodes to fetch from, the most advanced first.
+
+        A voting member fetches only from nodes that know a later configuration.
+        """
+        members, greetings = self._members, self._greetings.received
+        retired, min_epoch = members.retired or {}, members.config_epoch + self._raft.is_voter
         if self._raft.me in retired or self._raft.suspended is not None or self._raft.stalled_s is not None:
             return []
-        found = [peer for peer, said in heard.items() if said.epoch >= least and peer not in retired]
-        return sorted(found, key=lambda peer: (heard[peer].applied, peer in members.nodes, peer), reverse=True)
+        sources = [peer for peer, greeting in greetings.items() if greeting.epoch >= min_epoch and peer not in retired]
+        return sorted(sources, key=lambda peer: (greetings[peer].applied, peer in members.nodes, peer), reverse=True)
 
-    async def _fetch(self) -> bool:
-        """Take one batch from the first node that has it. Returns whether more is known to wait."""
-        raft, heard = self._raft, self._greetings.heard
+    async def _fetch_batch(self) -> bool:
+        """Fetch and apply one batch of entries from the first node that has it.
+
+        Return whether to fetch again at once.
+        """
+        raft, greetings = self._raft, self._greetings.received
         cut_at: list[int] = []
-        for peer in self._sources():
+        for peer in self._list_sources():
             applied = raft.applied_index
             try:
                 fetched = await within(self._clock, FETCH_SECONDS, FETCH.ask(self._peers, peer, applied))
             except (Unreachable, TimeoutError):
-                fetched = Fetched([], 0)
-            if applied != raft.applied_index or peer not in self._sources():
+                fetched = FetchedEntries([], 0)
+            if applied != raft.applied_index or peer not in self._list_sources():
                 return True  # this node has moved on meanwhile
             if len(fetched.entries) > 1:
                 raft.take_committed(fetched.entries)
-                return any(heard[each].applied > raft.applied_index for each in self._sources())
-            if fetched.entries:  # it is no further than this node
+                return any(greetings[each].applied > raft.applied_index for each in self._list_sources())
+            if fetched.entries:  # the peer is not ahead of this node
                 break
-            del heard[peer]  # until its next greeting
+            del greetings[peer]  # until its next greeting
             if fetched.first_index > applied:
                 cut_at.append(fetched.first_index)
         if cut_at and not self._greetings.is_removed:

@@ -9,7 +9,7 @@ The order matters:
 
 1. The log must keep its last two entries, and the entry of the erasure may hold other steps of the project. So the
    leader adds entries until two follow it.
-2. A new snapshot replaces all others, so that a peer which is behind the cut has one to install.
+2. A new snapshot replaces all others, so that a peer that lacks the deleted entries has one to install.
 3. The log is cut right after the erasure, at the same entry on every node. The refusals are deleted.
 4. The store is compacted.
 5. The snapshot of step 2 shares the files from before the compaction, so another replaces it.
@@ -25,7 +25,7 @@ import msgspec
 import structlog
 
 from cluster.integrity.scrubber import Scrubber
-from cluster.proposals.queue import Proposals
+from cluster.proposals.queue import ProposalQueue
 from cluster.raft.driver import Raft, Role
 from cluster.raft.install import Installer
 from cluster.runtime import exits
@@ -43,14 +43,14 @@ POLL_SECONDS = 0.1
 PEERS_SECONDS = 10.0
 """How long a leader keeps its log for connected peers that do not have the erasure yet. Then they need a snapshot."""
 RETRY_SECONDS = 30.0
-REST_SECONDS = 3_600.0
-PROJECTS_A_SLICE = 64
+IDLE_SECONDS = 3_600.0
+PROJECTS_BETWEEN_PAUSES = 64
 
 _log = structlog.get_logger(__name__)
 
 
-class Stage(StrEnum):
-    """What a node is doing about the newest erasure."""
+class CleanupStage(StrEnum):
+    """The stage that a node's cleanup after the newest erasure has reached."""
 
     WAITING = "waiting for the leader"
     SNAPSHOT = "replacing snapshots and history"
@@ -60,13 +60,16 @@ class Stage(StrEnum):
     DONE = "done"
 
 
-class Progress(msgspec.Struct, frozen=True):
-    """The log indexes of the newest erasure that a node has applied, and of the last one after which it has cleaned up;
-    0 for none. ``error`` is why the last attempt failed."""
+class CleanupProgress(msgspec.Struct, frozen=True):
+    """How far a node has got with removing its copies of erased projects.
+
+    ``erased_at`` is the log index of the newest erasure that the node has applied, and ``cleaned`` that of the last
+    erasure after which it has cleaned up; both are 0 for none. ``error`` says why the last attempt failed.
+    """
 
     erased_at: int = 0
     cleaned: int = 0
-    stage: Stage = Stage.DONE
+    stage: CleanupStage = CleanupStage.DONE
     error: str | None = None
 
     @property
@@ -75,8 +78,8 @@ class Progress(msgspec.Struct, frozen=True):
         return self.cleaned < self.erased_at
 
     @property
-    def trouble(self) -> str | None:
-        """A pending cleanup, in words."""
+    def problem(self) -> str | None:
+        """A message that describes the unfinished cleanup, or None if none is pending."""
         if not self.is_pending:
             return None
         doing = f"failed, and is tried again: {self.error}" if self.error else f"is not finished: {self.stage}"
@@ -84,7 +87,7 @@ class Progress(msgspec.Struct, frozen=True):
 
 
 class Cleanup:
-    """The cleanup of one node."""
+    """Removes this node's older copies of a project after the project has been erased."""
 
     def __init__(
         self,
@@ -94,7 +97,7 @@ class Cleanup:
         clock: Clock,
         *,
         raft: Raft,
-        proposals: Proposals,
+        proposals: ProposalQueue,
         snapshots: Snapshots,
         installer: Installer,
         scrubber: Scrubber,
@@ -102,19 +105,21 @@ class Cleanup:
         self._machine, self._store, self._purger, self._clock = machine, store, purger, clock
         self._raft, self._proposals, self._snapshots = raft, proposals, snapshots
         self._installer, self._scrubber = installer, scrubber
-        self._cleaned, self._stage = purger.cleaned(), Stage.WAITING
+        self._cleaned, self._stage = purger.cleaned(), CleanupStage.WAITING
         self._error: str | None = None
         self._erased = Bell()
         self._is_adding_entry = False
 
     @property
-    def progress(self) -> Progress:
-        """How far this node is."""
+    def progress(self) -> CleanupProgress:
+        """How far this node has got with the cleanup after the newest erasure."""
         erased_at = self._store.erased_at
-        return Progress(erased_at, self._cleaned, self._stage if self._cleaned < erased_at else Stage.DONE, self._error)
+        return CleanupProgress(
+            erased_at, self._cleaned, self._stage if self._cleaned < erased_at else CleanupStage.DONE, self._error
+        )
 
     def on_applied(self, applied: Applied) -> None:
-        """Begin at once after an erasure."""
+        """Start the cleanup at once if the applied entry is an erasure."""
         if self._store.erased_at == applied.position.index:
             self._erased.ring()
 
@@ -124,54 +129,60 @@ class Cleanup:
             if self.progress.is_pending:
                 await self._clean_up(self._store.erased_at)
             else:
-                await self._erased.rest(self._clock, REST_SECONDS)
+                await self._erased.rest(self._clock, IDLE_SECONDS)
 
-    async def settle(self) -> None:
-        """Return when no work on the store is left. Call it after cancelling ``run`` and before closing the store."""
+    async def wait_until_idle(self) -> None:
+        """Wait until no work on the store is running.
+
+        Call this after cancelling ``run`` and before closing the store.
+        """
         await self._purger.settle()
 
     async def _clean_up(self, erased_at: int) -> None:
         began = self._clock.monotonic()
         _log.info("cleaning up after an erasure", index=erased_at)
-        self._begin(Stage.WAITING)
+        self._enter_stage(CleanupStage.WAITING)
         while self._machine.position.index < erased_at + ENTRIES_AFTER:
-            self._add_entry()
+            self._append_empty_entry()
             await self._clock.sleep(POLL_SECONDS)
 
-        self._begin(Stage.SNAPSHOT)
+        self._enter_stage(CleanupStage.SNAPSHOT)
         async with self._snapshots.replaced(self._machine):
             await self._purger.remove_history(erased_at)
 
-        self._begin(Stage.LOG)
+        self._enter_stage(CleanupStage.LOG)
         await self._cut_log(erased_at + 1)
-        await self._until(lambda: self._raft.stalled_s is None)
+        await self._wait_until(lambda: self._raft.stalled_s is None)
         self._store.forget_refusals()
 
-        self._begin(Stage.COMPACTING)
-        await self._insist(partial(self._purger.compact, await self._erased_projects()))
+        self._enter_stage(CleanupStage.COMPACTING)
+        await self._retry_until_done(partial(self._purger.compact, await self._find_erased_projects()))
 
-        self._begin(Stage.FILES)
+        self._enter_stage(CleanupStage.FILES)
         await self._delete_files(erased_at)
         await self._purger.mark_cleaned(erased_at)
-        self._cleaned, self._stage = erased_at, Stage.WAITING
+        self._cleaned, self._stage = erased_at, CleanupStage.WAITING
         _log.info("cleaned up after an erasure", index=erased_at, took_s=round(self._clock.monotonic() - began, 3))
 
-    def _begin(self, stage: Stage) -> None:
+    def _enter_stage(self, stage: CleanupStage) -> None:
         self._stage = stage
         exits.failpoint(f"cleanup.{stage.name.lower()}")
 
-    def _add_entry(self) -> None:
-        """On the leader, add an entry that changes no state."""
+    def _append_empty_entry(self) -> None:
+        """On the leader, append a log entry that changes no state."""
 
-        def ended(committed: bool) -> None:
+        def on_done(committed: bool) -> None:
             self._is_adding_entry = False
 
         if self._raft.role is Role.LEADER and self._raft.suspended is None and not self._is_adding_entry:
             self._is_adding_entry = True
-            self._proposals.note(MarkItem(), ended)
+            self._proposals.enqueue_note(MarkItem(), on_done)
 
     async def _cut_log(self, first: int) -> None:
-        """Delete the entries before ``first``. Returns when that is written, so that a compaction drops them."""
+        """Delete the log entries before ``first``.
+
+        Wait until the deletion is written, so that a compaction drops them.
+        """
         raft, deadline = self._raft, self._clock.monotonic() + PEERS_SECONDS
 
         def may_cut() -> bool:
@@ -179,19 +190,19 @@ class Cleanup:
             return raft.role is not Role.LEADER or not is_needed or self._clock.monotonic() >= deadline
 
         if raft.first_index < first:
-            await self._until(may_cut)
+            await self._wait_until(may_cut)
             raft.cut_before(first)
-        await self._until(lambda: next(self._store.kv.iterate(Family.LOG, end=layout.number(first)), None) is None)
+        await self._wait_until(lambda: next(self._store.kv.iterate(Family.LOG, end=layout.number(first)), None) is None)
 
-    async def _erased_projects(self) -> list[str]:
-        """The projects that were erased since the last cleanup."""
-        found = []
+    async def _find_erased_projects(self) -> list[str]:
+        """Return the projects that were erased since the last cleanup."""
+        erased = []
         for number, project in enumerate(self._machine.project_ids(), 1):
             if (erasure := self._store.erasure(project)) is not None and erasure.index > self._cleaned:
-                found.append(project)
-            if number % PROJECTS_A_SLICE == 0:
+                erased.append(project)
+            if number % PROJECTS_BETWEEN_PAUSES == 0:
                 await self._clock.sleep(0)
-        return found
+        return erased
 
     async def _delete_files(self, erased_at: int) -> None:
         if await self._purger.has_obsolete_files():
@@ -202,10 +213,10 @@ class Cleanup:
             oldest_clean = self._machine.position.index
         exits.failpoint("cleanup.replaced")
         await self._installer.discard_partial()
-        await self._insist(partial(self._purger.remove_leftovers, erased_at, oldest_clean))
+        await self._retry_until_done(partial(self._purger.remove_leftovers, erased_at, oldest_clean))
 
-    async def _insist(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Repeat work on files until it succeeds. The node can serve meanwhile, and reports the error."""
+    async def _retry_until_done(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Repeat an operation on files until it succeeds. Meanwhile the node keeps serving, and reports the error."""
         while True:
             try:
                 await work()
@@ -217,6 +228,6 @@ class Cleanup:
                 self._error = None
                 return
 
-    async def _until(self, holds: Callable[[], bool]) -> None:
-        while not holds():
+    async def _wait_until(self, condition: Callable[[], bool]) -> None:
+        while not condition():
             await self._clock.sleep(POLL_SECONDS)

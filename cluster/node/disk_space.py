@@ -1,4 +1,4 @@
-"""What takes a node's disk, and when it will be full.
+"""Measures what occupies a node's disk, and forecasts when the disk will be full.
 
 The forecast follows the free space, so it includes what other programs write to the same file system. That space rises
 and falls with each compaction and snapshot, and it is the low points that fill a disk. So a period is cut into thirds,
@@ -40,14 +40,14 @@ class Trend(StrEnum):
 
 
 class DiskSpace:
-    """The usage of one node's disk and the forecast for it. Reading them costs nothing.
+    """Holds the last measured usage of a node's disk, and the forecast for it. Reading them costs nothing.
 
     Args:
-        least: the disk counts as full below this many free bytes.
+        min_free_bytes: the disk counts as full below this many free bytes.
     """
 
-    def __init__(self, clock: Clock, *, least: int) -> None:
-        self._clock, self._least = clock, least
+    def __init__(self, clock: Clock, *, min_free_bytes: int) -> None:
+        self._clock, self._min_free_bytes = clock, min_free_bytes
         self._lows = array("q")
         """The least free space of each whole minute, oldest first."""
         self._low: int | None = None
@@ -58,14 +58,14 @@ class DiskSpace:
         self.bytes_per_second = 0.0
 
     async def run(self, measure: Callable[[], Awaitable[DiskUsage]]) -> None:
-        """Measure the usage regularly, until cancelled."""
+        """Measure the disk usage regularly, until cancelled."""
         while True:
             began = self._clock.monotonic()
             self.usage = await measure()
             await self._clock.sleep(max(MEASURE_SECONDS, (self._clock.monotonic() - began) / MEASURING_SHARE))
 
-    def note(self, free_bytes: int) -> None:
-        """Take the present free space into the forecast. Call this several times a minute."""
+    def add_sample(self, free_bytes: int) -> None:
+        """Add the current free space to the forecast. Call this several times a minute."""
         self._low = free_bytes if self._low is None else min(self._low, free_bytes)
         if (late := self._clock.monotonic() - self._minute_ends) < 0:
             return
@@ -79,18 +79,18 @@ class DiskSpace:
         if len(self._lows) < KNOWN_AFTER_MINUTES:
             self.trend, self.bytes_per_second = Trend.UNKNOWN, 0.0
         else:
-            self.bytes_per_second = _rate(self._lows)
+            self.bytes_per_second = _estimate_fill_rate(self._lows)
             self.trend = Trend.GROWING if self.bytes_per_second else Trend.NOT_GROWING
 
     @property
     def seconds_left(self) -> float | None:
         """The time until the disk is full: infinite if it is not filling, None if that is not known yet."""
         if self.trend is Trend.GROWING:
-            return max(0, min(self._lows[-HOUR_MINUTES:]) - self._least) / self.bytes_per_second
+            return max(0, min(self._lows[-HOUR_MINUTES:]) - self._min_free_bytes) / self.bytes_per_second
         return None if self.trend is Trend.UNKNOWN else math.inf
 
-    def document(self) -> dict[str, Any]:
-        """For `GET /health`."""
+    def build_status(self) -> dict[str, Any]:
+        """Build the fields about disk usage and its forecast for `GET /health`."""
         left = self.seconds_left
         return {
             "used_bytes": None if self.usage is None else self.usage.parts,
@@ -101,15 +101,18 @@ class DiskSpace:
         }
 
 
-def _rate(lows: Sequence[int]) -> float:
-    """The bytes per second by which the free space shrinks; 0 if it does not."""
+def _estimate_fill_rate(lows: Sequence[int]) -> float:
+    """Estimate the bytes per second by which the free space shrinks. Return 0 if it does not shrink."""
     hour, before = lows[-HOUR_MINUTES:], lows[:-HOUR_MINUTES]
     is_new_low = min(hour) < min(before, default=0)
-    return max(_decline(lows), _decline(hour) if is_new_low else 0.0)
+    return max(_measure_decline(lows), _measure_decline(hour) if is_new_low else 0.0)
 
 
-def _decline(lows: Sequence[int]) -> float:
-    """The slower of the declines between the low points of the thirds, in bytes per second; 0 if there is none."""
+def _measure_decline(lows: Sequence[int]) -> float:
+    """Split the samples into thirds, and return the slower of the two declines between their low points.
+
+    The result is in bytes per second, and is 0 unless both steps are declines.
+    """
     borders = [len(lows) * third // 3 for third in range(4)]
     lowest = [lows.index(min(lows[start:end]), start) for start, end in pairwise(borders)]
     per_minute = min((lows[early] - lows[late]) / (late - early) for early, late in pairwise(lowest))

@@ -1,4 +1,7 @@
-"""The latest elections, for people. Each node remembers those since its start, and the members' lists are merged."""
+"""Keeps the latest leader elections for operators.
+
+Each node remembers the elections since its start, and the lists of all members are merged.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +16,10 @@ ELECTIONS_KEPT = 10
 
 
 class Election(msgspec.Struct, frozen=True):
-    """A term that had a leader. ``at_ms`` is when a node learned of it, in milliseconds since 1970; None if that node
-    has started later."""
+    """A Raft term that had a leader.
+
+    ``at_ms`` is when a node learned of it, in milliseconds since 1970, or None if the node started after the election.
+    """
 
     term: int
     leader: str
@@ -26,18 +31,20 @@ class ElectionLog:
 
     def __init__(self, me: str, clock: Clock) -> None:
         self._me, self._clock = me, clock
-        self.seen: deque[Election] = deque(maxlen=ELECTIONS_KEPT)
+        self.elections: deque[Election] = deque(maxlen=ELECTIONS_KEPT)
 
-    def note(self, term: int, leader: str | None) -> None:
-        """This node knows of a new term or leader."""
-        if leader is not None and (not self.seen or term > self.seen[-1].term):
-            was_there = bool(self.seen) or leader == self._me
-            self.seen.append(Election(term, leader, self._clock.wall_us() // 1000 if was_there else None))
+    def record_leader(self, term: int, leader: str | None) -> None:
+        """Record an election if this node has learned of a leader in a new term."""
+        if leader is not None and (not self.elections or term > self.elections[-1].term):
+            was_there = bool(self.elections) or leader == self._me
+            self.elections.append(Election(term, leader, self._clock.wall_us() // 1000 if was_there else None))
 
 
-def latest(seen: Iterable[Election]) -> list[Election]:
-    """One list from those of several nodes, the newest first. The earliest time of each election counts, since a node
-    that was cut off has learned of it late."""
-    by_time = sorted(seen, key=lambda election: float("inf") if election.at_ms is None else election.at_ms)
+def merge_elections(elections: Iterable[Election]) -> list[Election]:
+    """Merge the elections that several nodes have seen into one list, the newest first.
+
+    The earliest time of each election is used, since a node that was cut off learns of it late.
+    """
+    by_time = sorted(elections, key=lambda election: float("inf") if election.at_ms is None else election.at_ms)
     by_term = {election.term: election for election in reversed(by_time)}
     return [by_term[term] for term in sorted(by_term, reverse=True)[:ELECTIONS_KEPT]]

@@ -1,8 +1,9 @@
-"""How nodes learn about each other outside of Raft, whose links exist only among the members of one configuration.
+"""Lets nodes learn about each other outside of Raft, whose links exist only among the members of one configuration.
 
-Nodes greet each other while members change, and while they have no leader, since they may have missed a seal. A
-greeting says how far its sender is. catch_up.py uses that to choose where to fetch entries, and change_readiness.py to
-decide whether a change may be sealed. A greeting promises nothing, and never counts towards a majority.
+Nodes exchange greetings while members change, and while they have no leader, since they may have missed the seal that
+ended their configuration. A greeting says how much of the log its sender has applied. catch_up.py uses that to choose
+where to fetch entries, and change_readiness.py to decide whether a change may be sealed. A greeting promises nothing,
+and never counts towards a majority.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ LEADERLESS_SECONDS = 2.0
 
 
 class Greeting(msgspec.Struct, frozen=True, kw_only=True):
-    """What a node says about itself, both as the question and as the answer.
+    """The status that a node reports to another node outside of Raft, both in the request and in the response.
 
     Attributes:
         epoch: the number of the newest configuration that it knows.
@@ -54,30 +55,33 @@ class Greeting(msgspec.Struct, frozen=True, kw_only=True):
 GREET = PeerCall[Greeting, Greeting]("/peer/members/greet", Decoder(Greeting), Decoder(Greeting), 16 << 10)
 
 
-class Answered(NamedTuple):
-    """A node's answer. ``lag`` is how many entries it lacks of those that were applied here one greeting earlier, and
-    ``skew_us`` how far its clock is at least from ours."""
+class GreetingResponse(NamedTuple):
+    """A node's response to a greeting.
+
+    ``lag`` is the number of entries that this node had applied one greeting earlier and the other node still lacks.
+    ``skew_us`` is a lower bound for the difference between the two clocks.
+    """
 
     greeting: Greeting
     lag: int = 0
     skew_us: int = 0
 
 
-class Silent(NamedTuple):
-    """Why a node gave no answer."""
+class GreetingFailure(NamedTuple):
+    """The reason why a node did not respond to a greeting."""
 
     reason: str
 
 
-NOT_ASKED = Silent("has not answered yet")
+NOT_ASKED = GreetingFailure("has not answered yet")
 
 
 class Greetings:
-    """The greetings of one node.
+    """Exchanges greetings with the other nodes, and remembers the newest one from each.
 
     Args:
         principal: returns the key that this node signs with.
-        trouble: returns why this node could not work as a member, or None.
+        problem: returns why this node could not work as a member, or None.
     """
 
     def __init__(
@@ -91,19 +95,19 @@ class Greetings:
         *,
         spawn: Callable[[Coroutine[Any, Any, None]], object],
         principal: Callable[[], str],
-        trouble: Callable[[], str | None],
+        problem: Callable[[], str | None],
     ) -> None:
         self._raft, self._machine, self._installer, self._addresses = raft, machine, installer, addresses
-        self._peers, self._clock, self._spawn, self._principal, self._trouble = peers, clock, spawn, principal, trouble
-        self._answers: dict[str, Answered | Silent] = {}
-        self._asking: set[str] = set()
+        self._peers, self._clock, self._spawn, self._principal, self._problem = peers, clock, spawn, principal, problem
+        self._results: dict[str, GreetingResponse | GreetingFailure] = {}
+        self._in_flight: set[str] = set()
         self._applied_when_asked: dict[str, int] = {}
         self._leader_heard_at = clock.monotonic()
         self._is_dismissed = False
-        self.heard: dict[str, Greeting] = {}
-        """The newest greeting of each node, whichever side has asked."""
+        self.received: dict[str, Greeting] = {}
+        """The newest greeting from each node, whether it came as a request or as a response."""
         self.bell = Bell()
-        """Rings when a greeting was heard."""
+        """This rings whenever a greeting is received."""
 
     @property
     def _members(self) -> Members:
@@ -111,15 +115,19 @@ class Greetings:
 
     @property
     def is_removed(self) -> bool:
-        """Whether this node will never be a member again, by its own state or that of another node."""
+        """Whether this node has been removed for good, according to its own state or that of another node."""
         return self._is_dismissed or self._raft.me in (self._members.retired or {})
 
-    def answer_of(self, node: str) -> Answered | Silent:
-        """What came of the last greeting to a node."""
-        return Answered(self._own(node)) if node == self._raft.me else self._answers.get(node, NOT_ASKED)
+    def last_result(self, node: str) -> GreetingResponse | GreetingFailure:
+        """Return a node's response to the last greeting, or the reason why there was none."""
+        return (
+            GreetingResponse(self._build_greeting(node))
+            if node == self._raft.me
+            else self._results.get(node, NOT_ASKED)
+        )
 
     async def run(self) -> None:
-        """Greet the other nodes whenever there is a reason to, until cancelled."""
+        """Greet the other nodes while members change or this node has no leader, until cancelled."""
         while True:
             self._greet_if_needed()
             await self._clock.sleep(GREET_SECONDS)
@@ -132,53 +140,56 @@ class Greetings:
         if (members.change or is_lost) and self._raft.me not in (members.retired or {}):
             self._greet_all()
 
-    def on_members(self) -> None:
-        """A change has begun or was sealed. Tell the others at once: writes pause until they have fetched a seal."""
-        self._answers.clear()
+    def on_member_change(self) -> None:
+        """Greet all other nodes at once, because a change of members has begun or was sealed.
+
+        Writes pause until the others have fetched the seal.
+        """
+        self._results.clear()
         self._applied_when_asked.clear()
         self._greet_all()
 
     def on_greeting(self, peer: str, greeting: Greeting) -> Greeting:
-        """Answer another node."""
-        self._hear(peer, greeting)
-        return self._own(peer)
+        """Record another node's greeting, and return this node's greeting as the response."""
+        self._record_greeting(peer, greeting)
+        return self._build_greeting(peer)
 
     def _greet_all(self) -> None:
         change = self._members.change
         for peer in (*self._addresses.others, *(change.removing if change else ())):
-            if peer not in self._asking and peer != self._raft.me:
-                self._asking.add(peer)
+            if peer not in self._in_flight and peer != self._raft.me:
+                self._in_flight.add(peer)
                 self._spawn(self._greet(peer))
 
     async def _greet(self, peer: str) -> None:
-        own = self._own(peer)
+        own = self._build_greeting(peer)
         expected, self._applied_when_asked[peer] = self._applied_when_asked.get(peer, own.applied), own.applied
         try:
             answer = await within(self._clock, ANSWER_SECONDS, GREET.ask(self._peers, peer, own))
         except Misunderstood:
-            self._answers[peer] = Silent("runs an older release; upgrade it")
+            self._results[peer] = GreetingFailure("runs an older release; upgrade it")
         except (Unreachable, TimeoutError) as error:
-            self._answers[peer] = Silent(f"cannot be reached: {error}")
+            self._results[peer] = GreetingFailure(f"cannot be reached: {error}")
         else:
             skew_us = max(0, own.wall_us - answer.wall_us, answer.wall_us - self._clock.wall_us())
-            self._answers[peer] = Answered(answer, max(0, expected - answer.applied), skew_us)
-            self._hear(peer, answer)
+            self._results[peer] = GreetingResponse(answer, max(0, expected - answer.applied), skew_us)
+            self._record_greeting(peer, answer)
         finally:
-            self._asking.discard(peer)
+            self._in_flight.discard(peer)
 
-    def _hear(self, peer: str, greeting: Greeting) -> None:
+    def _record_greeting(self, peer: str, greeting: Greeting) -> None:
         if peer not in self._addresses.others:
-            return  # nothing that a removed node says is believed
-        self.heard[peer] = greeting
+            return  # greetings from a removed node are ignored
+        self.received[peer] = greeting
         self._is_dismissed |= greeting.dismisses
         if greeting.installing is not None:
             self._raft.retention.lease(peer, greeting.installing)
         self.bell.ring()
 
-    def _own(self, receiver: str) -> Greeting:
+    def _build_greeting(self, receiver: str) -> Greeting:
         members, hello, progress = self._members, self._raft.local_hello(), self._installer.progress
         others = [node for node in members.change.members if node != hello.node] if members.change else []
-        answers = {node: self._answers.get(node, NOT_ASKED) for node in others}
+        answers = {node: self._results.get(node, NOT_ASKED) for node in others}
         return Greeting(
             epoch=members.config_epoch,
             applied=self._machine.position.index,
@@ -187,7 +198,7 @@ class Greetings:
             wall_us=self._clock.wall_us(),
             rejoining=hello.rejoining,
             installing=None if progress is None else progress.index,
-            trouble=self._trouble(),
-            unreached={node: answer.reason for node, answer in answers.items() if isinstance(answer, Silent)},
+            trouble=self._problem(),
+            unreached={node: answer.reason for node, answer in answers.items() if isinstance(answer, GreetingFailure)},
             dismisses=receiver in (members.retired or {}),
         )

@@ -1,4 +1,4 @@
-"""Whether a node is ready to serve, what is wrong with it, and how old its state may be.
+"""Decides whether a node is ready to serve, what is wrong with it, and how old its state may be.
 
 The probes, `/health` and `swoosh status` all report what this module says.
 """
@@ -9,9 +9,9 @@ from collections.abc import Callable
 
 import structlog
 
+from cluster.node.health_log import HealthLog
 from cluster.node.peer_checks import PeerChecks
-from cluster.node.trouble_log import TroubleLog
-from cluster.proposals.disk_check import Disk
+from cluster.proposals.disk_check import DiskMonitor
 from cluster.raft.driver import NoQuorum, NotLeader, Raft
 from cluster.raft.install import Installer
 from cluster.runtime.clock import Clock
@@ -20,7 +20,7 @@ CHECK_SECONDS = 0.5
 """How often the node calls `Health.check`."""
 CATCH_UP_SECONDS = 5.0
 ADMISSION_SECONDS = 0.1
-"""How often a node without a vote looks whether it has got one."""
+"""How often a node that is not a voter checks whether it has become one."""
 LEADERLESS_ELECTIONS = 5
 """A node that hears a majority stays ready for this many election timeouts without a leader. After that, the others
 probably have one from which it is cut off."""
@@ -29,21 +29,28 @@ _log = structlog.get_logger(__name__)
 
 
 class Health:
-    """The health of one node.
+    """Tracks whether this node is ready and healthy, and why not.
 
     Args:
         election_max: the longest election timeout, in seconds.
     """
 
     def __init__(
-        self, raft: Raft, disk: Disk, installer: Installer, checks: PeerChecks, clock: Clock, *, election_max: float
+        self,
+        raft: Raft,
+        disk: DiskMonitor,
+        installer: Installer,
+        checks: PeerChecks,
+        clock: Clock,
+        *,
+        election_max: float,
     ) -> None:
         self._raft, self._disk, self._installer, self._checks, self._clock = raft, disk, installer, checks, clock
         self._silence_max_s = 2 * election_max + CHECK_SECONDS
         self._leaderless_max_s = LEADERLESS_ELECTIONS * election_max
-        self._heard_at = self._current_at = self._led_at = float("-inf")
+        self._majority_at = self._current_at = self._leader_at = float("-inf")
         self._caught_up = False
-        self._trouble_log = TroubleLog(clock)
+        self._health_log = HealthLog(clock)
         self.stopping = False
         """Whether the node was told to stop and is shutting down."""
         self.is_removed: Callable[[], bool] = lambda: False
@@ -66,7 +73,7 @@ class Health:
             try:
                 await self._raft.reads.catch_up(self._clock.monotonic() + CATCH_UP_SECONDS)
                 self._caught_up = True
-                self._heard_at = self._current_at = self._led_at = asked_at  # a leader has confirmed since then
+                self._majority_at = self._current_at = self._leader_at = asked_at  # a leader has confirmed since then
                 self.recovery_s = self._clock.monotonic() - started_at
                 _log.info("ready", recovery_s=round(self.recovery_s, 3), index=self._raft.applied_index)
             except (NotLeader, NoQuorum):
@@ -74,13 +81,13 @@ class Health:
 
     def check(self) -> None:
         """Remember when the node was last up to date and in contact with a majority, and log problems that last."""
-        self.age_s()
-        self._leaderless_s()
-        self._trouble_log.note(self.reason)
+        self.staleness_s()
+        self._seconds_without_leader()
+        self._health_log.update(self.reason)
 
     @property
-    def missing(self) -> list[str]:
-        """What keeps this node from serving; empty when it is ready."""
+    def unready_reasons(self) -> list[str]:
+        """The reasons why this node cannot serve. The list is empty if the node is ready."""
         if self.is_removed():
             return ["removed from the cluster; stop it once `swoosh member change` has finished"]
         if not self._raft.is_voter:
@@ -97,19 +104,19 @@ class Health:
         elif not self._caught_up:
             reasons.append("catching up with the leader's commit index")
         if self._disk.is_stalled:
-            reasons.append(self._disk.trouble or "")
-        if self._silent_s() > self._silence_max_s:
+            reasons.append(self._disk.problem or "")
+        if self._seconds_without_majority() > self._silence_max_s:
             reasons.append("no majority heard")
-        elif self._caught_up and self._leaderless_s() > self._leaderless_max_s:
+        elif self._caught_up and self._seconds_without_leader() > self._leaderless_max_s:
             reasons.append("no leader heard")
         if (leader := self._raft.leader) and (why := self._checks.unreachable.get(leader)):
             reasons.append(f"cannot forward to the leader, {leader}: {why}")
         return reasons
 
     @property
-    def ready(self) -> str | None:
-        """None when the node may serve, else what is missing."""
-        return "; ".join(self.missing) or None
+    def unready_reason(self) -> str | None:
+        """The reasons why this node cannot serve, as one text, or None if it is ready."""
+        return "; ".join(self.unready_reasons) or None
 
     @property
     def caught_up(self) -> bool:
@@ -118,27 +125,28 @@ class Health:
 
     @property
     def reason(self) -> str | None:
-        """Everything that is wrong with this node or keeps it from serving, as text; None when it is healthy."""
-        troubles = (*self.missing, self._disk.trouble, *(warning() for warning in self.warnings))
-        return "; ".join(dict.fromkeys(filter(None, troubles))) or None
+        """Everything that is wrong with this node or keeps it from serving, as one text, or None if it is healthy."""
+        problems = (*self.unready_reasons, self._disk.problem, *(warning() for warning in self.warnings))
+        return "; ".join(dict.fromkeys(filter(None, problems))) or None
 
-    def age_s(self) -> float:
-        """How old a local read may be: seconds since this node was last known to have applied everything."""
+    def staleness_s(self) -> float:
+        """Return how stale a local read may be: the seconds since this node was last known to have applied
+        everything."""
         if self._raft.is_current():
             self._current_at = max(self._current_at, self._raft.current_at())
         return self._uptime() - self._current_at
 
-    def _silent_s(self) -> float:
-        """Seconds since this node last had contact with a majority."""
-        self._heard_at = max(self._heard_at, self._raft.majority_at())
-        return self._uptime() - self._heard_at
+    def _seconds_without_majority(self) -> float:
+        """Return the seconds since this node last had contact with a majority."""
+        self._majority_at = max(self._majority_at, self._raft.majority_at())
+        return self._uptime() - self._majority_at
 
-    def _leaderless_s(self) -> float:
-        """Seconds since this node last led, or heard a leader."""
+    def _seconds_without_leader(self) -> float:
+        """Return the seconds since this node was last the leader or heard from one."""
         if self._raft.hears_leader():
-            self._led_at = self._uptime()
-        return self._uptime() - self._led_at
+            self._leader_at = self._uptime()
+        return self._uptime() - self._leader_at
 
     def _uptime(self) -> float:
-        """Seconds on a clock that keeps running while the machine is suspended."""
+        """Return the seconds on a clock that keeps running while the machine is suspended."""
         return self._clock.uptime_us() / 1_000_000

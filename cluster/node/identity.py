@@ -1,4 +1,4 @@
-"""Which cluster a node belongs to and who its members are, read from its store."""
+"""Reads from a node's store which cluster the node belongs to, and who the members are."""
 
 from __future__ import annotations
 
@@ -14,25 +14,28 @@ from swoosh.proposal import CLUSTER
 from swoosh.state import ClusterRegions, Members, as_cluster
 
 
-def members_of(store: Store) -> Members:
-    """The voting members, as the log defines them; the configuration file does not count.
+def read_members(store: Store) -> Members:
+    """Read the voting members from the store. The log defines them, and the configuration file has no say.
 
     Raises:
         Corrupt: the store does not hold ``@cluster``.
     """
-    return _cluster_of(store).members
+    return _read_cluster_regions(store).members
 
 
-def _cluster_of(store: Store) -> ClusterRegions:
+def _read_cluster_regions(store: Store) -> ClusterRegions:
     cluster = store.project(CLUSTER)
     if cluster is None:
         raise Corrupt("the store holds no @cluster")
     return as_cluster(cluster.regions)
 
 
-def identity_of(genesis: Genesis, chart: Chart, store: Store) -> Identity:
-    """What all members must have in common, and the charts of this build. Raises Corrupt as ``members_of`` does."""
-    cluster = _cluster_of(store)
+def build_identity(genesis: Genesis, chart: Chart, store: Store) -> Identity:
+    """Build the identity that a node presents to its peers: what all members must share, and its statecharts.
+
+    Raise Corrupt if the store does not hold ``@cluster``.
+    """
+    cluster = _read_cluster_regions(store)
     members = cluster.members
     return Identity(
         cluster_id=genesis_document.cluster_id(genesis),
@@ -40,5 +43,5 @@ def identity_of(genesis: Genesis, chart: Chart, store: Store) -> Identity:
         config_epoch=members.config_epoch,
         member_set_hash=digest("members", sorted(members.nodes)),
         chart_hash=(chart.find(cluster.chart.chart_hash) or chart).hash,
-        reducer_version=chart_support.announced(chart),
+        reducer_version=chart_support.encode_supported_charts(chart),
     )

@@ -1,4 +1,4 @@
-"""Indexes over all projects, so that a list or a lookup costs as much as its answer, however much the cluster holds.
+"""Keeps indexes over all projects, so that the cost of a query depends on its result and not on the cluster's size.
 
 They are derived from the committed state, and kept only in memory. Applying a log entry merely notes which projects
 have changed. The next reader brings the index up to date, so a node that nobody asks pays nothing, and only the first
@@ -37,8 +37,11 @@ AnyTask = Task | BoardTask | FinishedTask
 Key = TypeVar("Key", bound=str | tuple[Any, ...])
 
 
-class Index(ABC):
-    """Follows the projects that somebody has created. Read it right after ``refresh``, with no await in between."""
+class LazyIndex(ABC):
+    """An in-memory index over the projects that callers have created, which is updated on demand.
+
+    Read it right after ``refresh``, with no await in between.
+    """
 
     def __init__(self, machine: Machine, clock: Clock) -> None:
         self._machine, self._clock = machine, clock
@@ -49,26 +52,29 @@ class Index(ABC):
         self._lock = asyncio.Lock()
 
     def on_applied(self, applied: Applied) -> None:
-        """Note the projects that an entry has changed."""
+        """Mark the projects that a log entry has changed, so that the next refresh indexes them again."""
         self._changed.update(record.project for record, _ in applied.records)
 
     async def refresh(self) -> None:
-        """Take in everything that was applied before this call. Other requests are served in between."""
+        """Update the index with everything that was applied before this call. Other requests are served in between."""
         async with self._lock:
-            await self._finish()  # what a caller that has hung up left undone
-            self._work, self._changed = self._follow(sorted(self._changed - {CLUSTER, DEFAULT_PROJECT})), set()
-            await self._finish()
+            await self._finish_pending_work()  # finish the work of an earlier caller that has disconnected
+            self._work, self._changed = (
+                self._reindex_projects(sorted(self._changed - {CLUSTER, DEFAULT_PROJECT})),
+                set(),
+            )
+            await self._finish_pending_work()
 
     def regions(self, project_id: str) -> ProjectRegions:
-        """The state of a project that the index reflects."""
+        """Return a project's state as it was when the project was last indexed."""
         return as_project(self._projects[project_id].regions)
 
-    async def _finish(self) -> None:
+    async def _finish_pending_work(self) -> None:
         for steps, _ in enumerate(self._work, 1):
             if steps % STEPS_BETWEEN_PAUSES == 0:
                 await self._clock.sleep(0)
 
-    def _follow(self, project_ids: list[str]) -> Iterator[None]:
+    def _reindex_projects(self, project_ids: list[str]) -> Iterator[None]:
         for project_id in project_ids:
             if (project := self._machine.project(project_id)) is not None:
                 before = self._projects.get(project_id) or state.absent(project_id)
@@ -77,53 +83,55 @@ class Index(ABC):
 
     @abstractmethod
     def _update(self, before: Project, after: Project) -> Iterator[None]:
-        """Index the change of one project, with a yield after each small step."""
+        """Update the index for the change of one project, and yield after each small step."""
 
 
-class ProjectIndex(Index):
-    """The projects in order, by repository, and by the members of their councils."""
+class ProjectIndex(LazyIndex):
+    """Lists the projects by id, by repository, and by the members of their councils."""
 
     def __init__(self, machine: Machine, clock: Clock) -> None:
         super().__init__(machine, clock)
         self.ids: list[str] = []
         self.with_council: list[str] = []
-        self._by_place: dict[str, list[str]] = {}
+        self._by_repository: dict[str, list[str]] = {}
         self._by_member: dict[str, list[str]] = {}
 
-    def of_repository(self, address: str) -> Sequence[str]:
-        """The projects of a repository, however they spell its address."""
-        return self._by_place.get(place(address), ())
+    def find_by_repository(self, address: str) -> Sequence[str]:
+        """Return the projects that use a repository, however they spell its address."""
+        return self._by_repository.get(place(address), ())
 
-    def of_member(self, principal: str) -> Sequence[str]:
-        """The projects in whose council somebody sits."""
+    def find_by_council_member(self, principal: str) -> Sequence[str]:
+        """Return the projects in which the principal is a member of the council."""
         return self._by_member.get(principal, ())
 
     def _update(self, before: Project, after: Project) -> Iterator[None]:
         old, new = as_project(before.regions), as_project(after.regions)
-        _include(self.ids, after.id, True)
+        _set_membership(self.ids, after.id, True)
         if (old.meta.repository, old.council.members) != (new.meta.repository, new.council.members):
-            _include(self.with_council, after.id, bool(new.council.members))
+            _set_membership(self.with_council, after.id, bool(new.council.members))
             for regions, is_included in ((old, False), (new, True)):
                 if regions.meta.repository:
-                    _include(self._by_place.setdefault(place(regions.meta.repository), []), after.id, is_included)
+                    _set_membership(
+                        self._by_repository.setdefault(place(regions.meta.repository), []), after.id, is_included
+                    )
                 for member in regions.council.members:
-                    _include(self._by_member.setdefault(member.principal, []), after.id, is_included)
+                    _set_membership(self._by_member.setdefault(member.principal, []), after.id, is_included)
         yield
 
 
-class Place(IntEnum):
-    """Where a project keeps a task."""
+class TaskLocation(IntEnum):
+    """The part of a project's state that holds a task: the council's plan, the board, or the finished tasks."""
 
     PLAN = 0
     BOARD = 1
     RESULTS = 2
 
     def tasks(self, regions: ProjectRegions) -> MerkleMap[Any]:
-        """The tasks in this place."""
+        """Return the tasks that a project holds in this location."""
         return (regions.execution.tasks, regions.tasks.entries, regions.results.entries)[self]
 
 
-_CLAIMED_BY = {Place.PLAN: "EXECUTION_TASK_CLAIMED", Place.BOARD: "TASK_CLAIMED"}
+_CLAIMED_BY = {TaskLocation.PLAN: "EXECUTION_TASK_CLAIMED", TaskLocation.BOARD: "TASK_CLAIMED"}
 
 
 class TaskKey(NamedTuple):
@@ -131,11 +139,11 @@ class TaskKey(NamedTuple):
 
     project: str
     name: str
-    place: Place
+    place: TaskLocation
 
 
-class TasksByStatus(Index):
-    """The tasks of all projects. The status ``open`` lists only those that an agent can claim now.
+class TasksByStatus(LazyIndex):
+    """Lists the tasks of all projects by status. The status ``open`` has only those that an agent can claim now.
 
     Tasks that were removed after the retention period are only counted.
     """
@@ -145,59 +153,61 @@ class TasksByStatus(Index):
         self.all: list[TaskKey] = []
         self.by_status: dict[str, list[TaskKey]] = {status: [] for status in STATUS.values()}
         self.removed = 0
-        self._waiting: dict[TaskKey, set[TaskKey]] = {}
-        """For a task of a board, the open tasks that come after it."""
+        self._dependents: dict[TaskKey, set[TaskKey]] = {}
+        """For each task of a board, the open tasks that depend on it."""
 
-    def task(self, key: TaskKey) -> AnyTask:
-        """A listed task."""
-        task = _task(self.regions(key.project), key)
+    def get_task(self, key: TaskKey) -> AnyTask:
+        """Return the task for a key that this index lists."""
+        task = _find_task(self.regions(key.project), key)
         assert task is not None, "it is listed"
         return task
 
     def _update(self, before: Project, after: Project) -> Iterator[None]:
         old, new = as_project(before.regions), as_project(after.regions)
         self.removed += new.results.removed - old.results.removed
-        for where in Place:
-            tasks = where.tasks(new)
-            keys = {TaskKey(after.id, name, where) for name, _ in tasks.changes_since(where.tasks(old))}
+        for location in TaskLocation:
+            tasks = location.tasks(new)
+            keys = {TaskKey(after.id, name, location) for name, _ in tasks.changes_since(location.tasks(old))}
             if not (tasks or keys):
                 continue
-            keys.update(*(self._waiting.get(key, ()) for key in keys))
-            takes_claims = self._takes_claims(after, where)
-            if takes_claims != self._takes_claims(before, where):
-                keys.update(TaskKey(after.id, name, where) for name, _ in tasks.where(_is_open))
+            keys.update(*(self._dependents.get(key, ()) for key in keys))
+            takes_claims = self._accepts_claims(after, location)
+            if takes_claims != self._accepts_claims(before, location):
+                keys.update(TaskKey(after.id, name, location) for name, _ in tasks.where(_is_open))
             for key in sorted(keys):
-                self._move(key, old, new, takes_claims=takes_claims)
+                self._reindex_task(key, old, new, takes_claims=takes_claims)
                 yield
         yield
 
-    def _takes_claims(self, project: Project, where: Place) -> bool:
+    def _accepts_claims(self, project: Project, location: TaskLocation) -> bool:
         transitions = self._machine.chart.project.transitions
-        return where in _CLAIMED_BY and not any(holds(transitions[_CLAIMED_BY[where]], project))
+        return location in _CLAIMED_BY and not any(holds(transitions[_CLAIMED_BY[location]], project))
 
-    def _move(self, key: TaskKey, old: ProjectRegions, new: ProjectRegions, *, takes_claims: bool) -> None:
-        was, task = _task(old, key), _task(new, key)
-        self.removed += _is_removed(task) - _is_removed(was)
-        was, task = (None if _is_removed(each) else each for each in (was, task))
-        _include(self.all, key, task is not None)
-        if was is not None:
-            _include(self.by_status[_status(was)], key, False)
-            for other in _dependencies(key, was):
-                self._waiting[other].remove(key)
-                if not self._waiting[other]:
-                    del self._waiting[other]
+    def _reindex_task(self, key: TaskKey, old: ProjectRegions, new: ProjectRegions, *, takes_claims: bool) -> None:
+        previous, task = _find_task(old, key), _find_task(new, key)
+        self.removed += _is_removed(task) - _is_removed(previous)
+        previous, task = (None if _is_removed(each) else each for each in (previous, task))
+        _set_membership(self.all, key, task is not None)
+        if previous is not None:
+            _set_membership(self.by_status[_whoosh_status(previous)], key, False)
+            for other in _open_task_dependencies(key, previous):
+                self._dependents[other].remove(key)
+                if not self._dependents[other]:
+                    del self._dependents[other]
         if task is not None:
             waits = isinstance(task, BoardTask) and task.waits_for(new.tasks.entries)
-            _include(self.by_status[_status(task)], key, not _is_open(task) or (takes_claims and not waits))
-            for other in _dependencies(key, task):
-                self._waiting.setdefault(other, set()).add(key)
+            _set_membership(
+                self.by_status[_whoosh_status(task)], key, not _is_open(task) or (takes_claims and not waits)
+            )
+            for other in _open_task_dependencies(key, task):
+                self._dependents.setdefault(other, set()).add(key)
 
 
-def _task(regions: ProjectRegions, key: TaskKey) -> AnyTask | None:
+def _find_task(regions: ProjectRegions, key: TaskKey) -> AnyTask | None:
     return key.place.tasks(regions).get(key.name)
 
 
-def _status(task: AnyTask) -> str:
+def _whoosh_status(task: AnyTask) -> str:
     return STATUS[task.task.state if isinstance(task, FinishedTask) else task.state]
 
 
@@ -206,16 +216,16 @@ def _is_removed(task: AnyTask | None) -> bool:
 
 
 def _is_open(task: AnyTask) -> bool:
-    return _status(task) == "open"
+    return _whoosh_status(task) == "open"
 
 
-def _dependencies(key: TaskKey, task: AnyTask) -> set[TaskKey]:
-    """The tasks after which an open task comes."""
+def _open_task_dependencies(key: TaskKey, task: AnyTask) -> set[TaskKey]:
+    """Return the keys of the tasks on which an open task of a board depends. Other tasks have none."""
     return {key._replace(name=name) for name in task.after} if isinstance(task, BoardTask) and _is_open(task) else set()
 
 
-def _include(keys: list[Key], key: Key, is_included: bool) -> None:
-    """Let a sorted list have a key, or not have it."""
+def _set_membership(keys: list[Key], key: Key, is_included: bool) -> None:
+    """Insert a key into a sorted list or remove it, depending on ``is_included``."""
     position = bisect_left(keys, key)
     is_there = position < len(keys) and keys[position] == key
     if is_included and not is_there:

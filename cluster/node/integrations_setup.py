@@ -29,30 +29,32 @@ from cluster.storage.archive import DiskFolder, OpenFolder
 from cluster.storage.store import Store
 
 
-def outbound_rules(config: Config, clock: Clock, gate: LicenseGate | None = None) -> OutboundRules:
-    """The addresses this node may reach, as long as its license lasts: those in its configuration, and agents whose
-    address matches a configured pattern."""
+def build_outbound_rules(config: Config, clock: Clock, gate: LicenseGate | None = None) -> OutboundRules:
+    """Build the rules that say which addresses this node may contact while its license lasts.
+
+    These are the addresses in its configuration, and those of agents that match a configured pattern.
+    """
     if gate is None:
-        return OutboundRules(clock, addresses(config), config.whoosh.agents)
-    return OutboundRules(clock, addresses(config), config.whoosh.agents, gate.closed, gate.seconds_left)
+        return OutboundRules(clock, list_configured_addresses(config), config.whoosh.agents)
+    return OutboundRules(clock, list_configured_addresses(config), config.whoosh.agents, gate.closed, gate.seconds_left)
 
 
-def addresses(config: Config) -> list[str]:
-    """The addresses of outside systems in the configuration."""
+def list_configured_addresses(config: Config) -> list[str]:
+    """Return the addresses of outside systems in the configuration."""
     urls = [url for system in config.systems for url in system.urls]
     if config.whoosh.legacy_url:
         urls.append(config.whoosh.legacy_url)
     return [*config.outbound.allow, *map(address_of, urls)]
 
 
-def sockets(config: Config) -> Http:
-    """Open the HTTP client that carries all requests to outside systems. Needs a running loop."""
+def open_http_client(config: Config) -> Http:
+    """Open the HTTP client that carries all requests to outside systems. This needs a running event loop."""
     authorities = config.outbound.authorities
     context = ssl.create_default_context(cafile=authorities) if authorities else None
     return Http(proxy=config.outbound.proxy, context=context)
 
 
-def providers(
+def create_providers(
     config: Config,
     outside: Outbound,
     entropy: Entropy,
@@ -61,7 +63,7 @@ def providers(
     archive: OpenFolder = DiskFolder,
     differences: Callable[[], Collection[str]] = tuple,
 ) -> Iterator[Provider]:
-    """Those of each configured system, and what every node has.
+    """Create the providers of all configured systems, and those that every node has.
 
     ``differences`` returns the names of the settings in which another member differs from this one.
     """
@@ -82,10 +84,10 @@ def providers(
     if config.whoosh != CLOSED:
         yield AgentInviter(config.whoosh, outside, entropy, scanner.redact)
     yield PolicyInForce(scanner)
-    yield _remover(store, configured, differences)
+    yield _create_remover(store, configured, differences)
 
 
-def _remover(store: Store, configured: list[Provider], differences: Callable[[], Collection[str]]) -> Remover:
+def _create_remover(store: Store, configured: list[Provider], differences: Callable[[], Collection[str]]) -> Remover:
     archiver = next((each for each in configured if isinstance(each, Archiver)), None)
     outboxes = [each for each in configured if isinstance(each, Outbox)]
     lacking = [

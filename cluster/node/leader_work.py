@@ -1,7 +1,6 @@
-"""``LeaderWork``: what a node does while it leads, besides answering callers.
+"""Runs the background work of the leader: its providers and its automatic proposals.
 
-Its providers ask outside systems, and the transitions that follow from facts are proposed. Everything ends with the
-term, so that only one node does it.
+All of it ends with the term, so that only one node does it.
 """
 
 from __future__ import annotations
@@ -19,17 +18,17 @@ from swoosh.errors import Corrupt
 from swoosh.machine import Applied
 
 PROVIDER_PAUSE_SECONDS = 5.0
-"""Until a provider that failed is started again."""
+"""The pause before a provider that failed is started again."""
 
 _log = structlog.get_logger(__name__)
 
 
 class LeaderWork:
-    """The work of one node.
+    """Starts and stops the providers and the automatic proposals, which run only while this node is the leader.
 
     Args:
         spawn: runs a coroutine in the background.
-        waiting: returns the stores that wait to be accepted as members.
+        rejoining_stores: returns the stores that wait to be accepted as members.
         boots_default: whether the default project is booted without a caller.
     """
 
@@ -37,28 +36,30 @@ class LeaderWork:
         self,
         clock: Clock,
         spawn: Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]],
-        waiting: Callable[[], Mapping[str, str]],
+        rejoining_stores: Callable[[], Mapping[str, str]],
         *,
         boots_default: bool,
     ) -> None:
-        self._clock, self._spawn, self._waiting = clock, spawn, waiting
+        self._clock, self._spawn, self._rejoining_stores = clock, spawn, rejoining_stores
         self._boots_default = boots_default
         self._leadership: Leadership | None = None
         self._tasks: list[asyncio.Task[None]] = []
         self._ending: list[asyncio.Task[None]] = []
         """Cancelled tasks that may not have ended yet."""
 
-    def begin(self, leadership: Leadership, providers: Sequence[Provider]) -> None:
-        """Start the work of a new term, or start it anew with other providers or another key."""
-        self.end()
+    def start(self, leadership: Leadership, providers: Sequence[Provider]) -> None:
+        """Start the leader's work for a new term, or restart it with other providers or another key."""
+        self.stop()
         self._leadership = leadership
-        automatic = AutomaticProposals(leadership, boots_default=self._boots_default, waiting=self._waiting)
+        automatic = AutomaticProposals(
+            leadership, boots_default=self._boots_default, rejoining_stores=self._rejoining_stores
+        )
         leadership.on_applied.append(automatic.on_applied)
-        jobs = [automatic.run(), *(self._provide(provider, leadership) for provider in providers)]
+        jobs = [automatic.run(), *(self._run_provider(provider, leadership) for provider in providers)]
         self._tasks = [self._spawn(job) for job in jobs]
 
-    def end(self) -> None:
-        """Stop everything: the term is over."""
+    def stop(self) -> None:
+        """Cancel the providers and the automatic proposals, as at the end of a term."""
         self._ending = [task for task in (*self._ending, *self._tasks) if not task.done()]
         for task in self._tasks:
             task.cancel()
@@ -66,15 +67,15 @@ class LeaderWork:
 
     @property
     def is_running(self) -> bool:
-        """Whether the work has begun and not ended."""
+        """Whether the leader's work has been started and not stopped since."""
         return self._leadership is not None
 
     def listeners(self) -> Iterator[Callable[[Applied], None]]:
-        """Those that want to know of each applied entry now."""
+        """Yield the callbacks of the current term that must be called with each applied entry."""
         yield from () if self._leadership is None else self._leadership.on_applied
 
-    async def _provide(self, provider: Provider, leadership: Leadership) -> None:
-        """Run a provider again and again. A failure of an outside system affects its provider only, never the node.
+    async def _run_provider(self, provider: Provider, leadership: Leadership) -> None:
+        """Run a provider, and restart it if it fails. A failure affects only the provider, never the node.
 
         Earlier tasks end first, since one of them may still run the same provider.
         """

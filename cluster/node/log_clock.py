@@ -1,4 +1,4 @@
-"""``LogClock``: the time of log entries, for consensus, which cannot read them (`cluster.raft.interfaces.LogTime`)."""
+"""Gives Raft the timestamps of log entries, which it cannot decode itself (`cluster.raft.interfaces.LogTime`)."""
 
 from __future__ import annotations
 
@@ -8,23 +8,23 @@ from swoosh.machine import Machine
 
 
 class LogClock:
-    """The time of one node's log, in microseconds."""
+    """Provides the timestamps of one node's log, in microseconds."""
 
     def __init__(self, machine: Machine, clock: Clock) -> None:
         self._machine, self._clock = machine, clock
 
     def stamp_of(self, payload: bytes) -> int:
-        """The stamp in an entry. Raises Corrupt if there is none."""
+        """Return the timestamp in an encoded log entry. Raise Corrupt if it has none."""
         return entry.stamp_of(payload)
 
     def newest(self) -> int:
-        """The newest stamp in the state."""
+        """Return the timestamp of the last applied log entry."""
         return self._machine.position.stamp_us
 
     def now(self) -> int:
-        """The stamp of an entry made now."""
+        """Return the timestamp that a log entry would get now."""
         return log_time.now_us(self._machine, self._clock.wall_us())
 
     def is_accepted(self) -> bool:
-        """Whether an admin has accepted the clocks as they are now."""
+        """Return whether an admin has accepted the clocks as they are now."""
         return log_time.is_accepted(self._machine, self._clock.wall_us())

@@ -1,8 +1,8 @@
-"""Shows earlier states of projects: asks a separate process (cluster/integrity/earlier_state.py), one at a time.
+"""Reconstructs earlier states of projects in a child process (cluster/integrity/earlier_state.py), one at a time.
 
-The node only sends it the newest entries, in small slices, and checks the result against its records. So callers and
-consensus notice little of it, however far it goes back. The history may outlast the records of a project, but it shows
-nothing that they no longer have.
+The node only sends that process the newest entries, in small slices, and checks the result against its records. So
+callers and consensus notice little of it, however far back it goes. The history may outlast the records of a project,
+but nothing is shown that the records no longer have.
 """
 
 from __future__ import annotations
@@ -36,36 +36,42 @@ _log = structlog.get_logger(__name__)
 
 
 class PastState(msgspec.Struct, frozen=True):
-    """A project after the entry at ``index``, None if it did not exist, and the steps that were asked for."""
+    """A project's state after the log entry at ``index``, with the steps that were requested.
+
+    ``project`` is None if the project did not exist yet.
+    """
 
     index: int
     project: Project | None
     steps: list[Step]
 
 
-class LookBack:
-    """Earlier states, as far as one node keeps what was proposed."""
+class PastStateReader:
+    """Reconstructs earlier states of projects, as far back as this node's history reaches."""
 
     def __init__(self, history: History, genesis: Genesis, store: Store, raft: Raft, clock: Clock) -> None:
-        self.history, self._earlier = history, tuple(_continued(genesis))
+        self.history, self._earlier = history, tuple(_list_ancestor_clusters(genesis))
         self._cluster_id, self._store, self._raft, self._clock = cluster_id(genesis), store, raft, clock
-        self._turn = asyncio.Semaphore(1)  # protects no data: it limits these reads to one processor
+        self._semaphore = asyncio.Semaphore(1)  # protects no data: it limits these reads to one processor
 
-    def oldest(self, project: str) -> int | None:
-        """The index of the oldest state of a project that can be shown; None if there is none yet."""
+    def oldest_index(self, project: str) -> int | None:
+        """Return the log index of a project's oldest state that can be shown, or None if there is none yet."""
         removed = self._store.removed(project)
-        least = max(self._store.erased_at, removed.index if removed else 0)
-        return next((max(part.begin.index, least) for part in self.history.parts()), None)
+        lower_bound = max(self._store.erased_at, removed.index if removed else 0)
+        return next((max(part.begin.index, lower_bound) for part in self.history.parts()), None)
 
-    async def see(
+    async def read_past_state(
         self, project: str, upto: Mark, deadline: float, *, since: Mark | None = None, steps_max: int = 0
     ) -> PastState | NotKept | Unavailable:
-        """Answer a question (see ``Question``) by ``deadline``, in monotonic seconds."""
+        """Reconstruct a project's state at the position ``upto``, by ``deadline`` (monotonic seconds).
+
+        With ``since``, also return up to ``steps_max`` of the steps that led from there to that state.
+        """
         if (since or upto).index < self._store.erased_at:
-            return NotKept(self._erased)
-        where = str(self.history.directory.absolute())
-        question = Question(where, self._cluster_id, project, upto, since, steps_max, self._earlier)
-        work = asyncio.ensure_future(self._in_turn(question))
+            return NotKept(self._erasure_reason)
+        directory = str(self.history.directory.absolute())
+        question = Question(directory, self._cluster_id, project, upto, since, steps_max, self._earlier)
+        work = asyncio.ensure_future(self._compute_and_verify(question))
         try:
             if await done_by(self._clock, deadline, work):
                 return work.result()
@@ -73,23 +79,23 @@ class LookBack:
             work.cancel()
         return not_admitted(Code.OVERLOADED, "the earlier state could not be computed in time")
 
-    async def _in_turn(self, question: Question) -> PastState | NotKept:
-        async with self._turn:
-            answer = await self._ask(question)
+    async def _compute_and_verify(self, question: Question) -> PastState | NotKept:
+        async with self._semaphore:
+            answer = await self._run_child_process(question)
         if answer == NotKept(TOO_OLD) and self._store.erased_at:
-            return NotKept(f"{TOO_OLD}; {self._erased}")
+            return NotKept(f"{TOO_OLD}; {self._erasure_reason}")
         if isinstance(answer, NotKept):
             return answer
-        project = await self._put_together(question.project, answer.rows) if answer.rows else None
-        if project is not None and (gone := self._gone(project, answer)):
-            return gone
-        if project is not None and project.seq and not self._is_recorded(project):
+        project = await self._assemble_project(question.project, answer.rows) if answer.rows else None
+        if project is not None and (refusal := self._refuse_if_removed(project, answer)):
+            return refusal
+        if project is not None and project.seq and not self._matches_records(project):
             _log.error("an earlier state contradicts the records", project=project.id, seq=project.seq, at=answer.at)
             return NotKept("replaying this node's log does not give the recorded state; ask another node")
         return PastState(answer.at.index, project, answer.steps)
 
-    async def _ask(self, question: Question) -> Answer:
-        """Put a question to a new process."""
+    async def _run_child_process(self, question: Question) -> Answer:
+        """Start a child process, and have it compute the requested state."""
         child = ChildProcess(
             python_command("cluster.integrity.earlier_state"),
             stdin=Stream.PIPE,
@@ -103,11 +109,11 @@ class LookBack:
             except OSError as error:
                 return NotKept(f"the process that computes the earlier state cannot be started: {error}")
             try:
-                return await self._converse(process, question)
+                return await self._exchange_with_child(process, question)
             except (asyncio.IncompleteReadError, ConnectionError):
                 return NotKept("the process that computes the earlier state failed; the output of this node says why")
 
-    async def _converse(self, process: Process, question: Question) -> Answer:
+    async def _exchange_with_child(self, process: Process, question: Question) -> Answer:
         assert process.stdin is not None and process.stdout is not None
         process.stdin.write(frame_of(question))
         parts = self.history.parts()
@@ -117,50 +123,50 @@ class LookBack:
             await process.stdin.drain()
             index = entries[-1][0] + 1
         process.stdin.write(frame_of([]))
-        told = await _heard(process.stdout, list[Key] | Answer)
-        if not isinstance(told, list):
-            return told  # type: ignore[no-any-return]
-        process.stdin.write(frame_of(await self._ledger(told)))
-        answer: Answer = await _heard(process.stdout, Answer)
+        response = await _read_frame(process.stdout, list[Key] | Answer)
+        if not isinstance(response, list):
+            return response  # type: ignore[no-any-return]
+        process.stdin.write(frame_of(await self._read_ledger_entries(response)))
+        answer: Answer = await _read_frame(process.stdout, Answer)
         return answer
 
-    async def _ledger(self, keys: list[Key]) -> list[tuple[str, str, bytes]]:
-        """What the ledger has under some keys."""
-        found = []
+    async def _read_ledger_entries(self, keys: list[Key]) -> list[tuple[str, str, bytes]]:
+        """Read the stored outcomes for these idempotency keys. Keys without an outcome are left out."""
+        entries = []
         for number, (project, key) in enumerate(keys):
             if number % SLICE == 0:
                 await self._clock.sleep(0)
             if (entry := self._store.ledger(project, key)) is not None:
-                found.append((project, key, idempotency.encode(entry)))
-        return found
+                entries.append((project, key, idempotency.encode(entry)))
+        return entries
 
-    async def _put_together(self, project: str, rows: list[Row]) -> Project:
+    async def _assemble_project(self, project: str, rows: list[Row]) -> Project:
         steps = state.project_in_steps(project, [(path, data) for path, data in rows if data is not None])
         while True:
             try:
                 for _ in range(SLICE):
                     next(steps)
             except StopIteration as done:
-                found: Project = done.value
-                return found
+                assembled: Project = done.value
+                return assembled
             await self._clock.sleep(0)
 
     @property
-    def _erased(self) -> str:
+    def _erasure_reason(self) -> str:
         return f"entry {self._store.erased_at} has erased a project, and with it all earlier states"
 
-    def _gone(self, project: Project, answer: Earlier) -> NotKept | None:
-        """The refusal for an answer that has something from before an erasure, or from removed records."""
+    def _refuse_if_removed(self, project: Project, answer: Earlier) -> NotKept | None:
+        """Return a refusal if the result shows data from before an erasure or from removed records, and else None."""
         erased_at, step = self._store.erased_at, next(iter(answer.steps), None)
         if answer.at.index < erased_at or (step and step.index <= erased_at):  # that step's changes show what it erased
-            return NotKept(self._erased)
+            return NotKept(self._erasure_reason)
         removed = self._store.removed(project.id)
         if removed and (project.seq < removed.seq or (step and step.seq <= removed.seq)):
             return NotKept(f"records 1 to {removed.seq} of {project.id} were removed")
         return None
 
-    def _is_recorded(self, project: Project) -> bool:
-        """Whether this is the state that the last record of a project led to."""
+    def _matches_records(self, project: Project) -> bool:
+        """Return whether a reconstructed project has the hashes that the stored record with its number names."""
         if (removed := self._store.removed(project.id)) and removed.seq == project.seq:
             return (removed.record_hash, removed.state_hash) == (project.wal_head, project.state_hash)
         record = self._store.record(project.id, project.seq)
@@ -169,13 +175,13 @@ class LookBack:
         return wal.decode(record).state_post_hash == project.state_hash
 
 
-def _continued(genesis: Genesis) -> Iterator[Continued]:
-    """The clusters that this one was restored from, the latest first."""
+def _list_ancestor_clusters(genesis: Genesis) -> Iterator[Continued]:
+    """Yield the clusters from which this one was restored, the latest first."""
     for each in lineage(genesis):
         if isinstance(each.origin, Origin):
             yield Continued(cluster_id(each.origin.genesis), each.origin.index)
 
 
-async def _heard(answers: asyncio.StreamReader, kind: Any) -> Any:
+async def _read_frame(answers: asyncio.StreamReader, kind: Any) -> Any:
     size = int.from_bytes(await answers.readexactly(LENGTH_BYTES))
     return msgspec.msgpack.decode(await answers.readexactly(size), type=kind)

@@ -1,4 +1,4 @@
-"""One cluster member: builds its parts, connects them, and starts and stops them.
+"""Builds the parts of one node, connects them, and starts and stops them.
 
 Callers use the parts directly: `submitter` for proposals and votes, `reader` for reads, `health` for its status.
 Committed entries come back from consensus through ``apply``: first to the machine, then to the store, then to the
@@ -30,27 +30,27 @@ from cluster.node.election_log import ElectionLog
 from cluster.node.forwarder import Forwarder
 from cluster.node.greetings import Greetings
 from cluster.node.health import CHECK_SECONDS, Health
-from cluster.node.identity import identity_of
+from cluster.node.identity import build_identity
 from cluster.node.leader_work import LeaderWork
 from cluster.node.log_clock import LogClock
-from cluster.node.look_back import LookBack
-from cluster.node.parts import PACE, Pace, Parts
+from cluster.node.look_back import PastStateReader
+from cluster.node.parts import DEFAULT_INTERVALS, NodeDependencies, NodeIntervals
 from cluster.node.peer_checks import PeerChecks
 from cluster.node.plugin import Plugin
-from cluster.node.reader import Reader
+from cluster.node.reader import ReadBarrier
 from cluster.node.refusal_log import RefusalLog
-from cluster.node.signing_key import key_trouble
+from cluster.node.signing_key import find_key_problem
 from cluster.node.submitter import Submitter
-from cluster.node.unfit_leader import UnfitLeader
+from cluster.node.unfit_leader import LeaderFitness
 from cluster.proposals import chart_support
 from cluster.proposals.admission import Admission
 from cluster.proposals.batch_limit import BatchLimit
 from cluster.proposals.chart_support import Objection
-from cluster.proposals.disk_check import Disk
+from cluster.proposals.disk_check import DiskMonitor
 from cluster.proposals.project_quota import ProjectQuota
-from cluster.proposals.queue import Proposals
+from cluster.proposals.queue import ProposalQueue
 from cluster.proposals.secret_check import SecretCheck
-from cluster.proposals.turns import Turns
+from cluster.proposals.turns import TurnScheduler
 from cluster.providers.hmmm_votes import VoteCollector
 from cluster.providers.provider import Leadership, NodeSigner, Provider
 from cluster.raft.driver import Raft, Role
@@ -82,8 +82,8 @@ MakeProviders = Callable[[OutboundRules, Store], Iterable[Provider]]
 _log = structlog.get_logger(__name__)
 
 
-def installer(config: Config, others: Sequence[str], place: Place, peers: Peers, clock: Clock) -> Installer:
-    """Fetches snapshots from the other nodes."""
+def create_installer(config: Config, others: Sequence[str], place: Place, peers: Peers, clock: Clock) -> Installer:
+    """Create the installer that downloads snapshots from the other nodes."""
     return Installer(others, place, peers, clock, bytes_per_second=round(config.file.install.mib_per_second * MIB))
 
 
@@ -99,12 +99,12 @@ class Node:
         config: Config,
         genesis: Genesis,
         chart: Chart,
-        parts: Parts,
+        parts: NodeDependencies,
         *,
-        pace: Pace = PACE,
+        pace: NodeIntervals = DEFAULT_INTERVALS,
         make_providers: MakeProviders | None = None,
     ) -> None:
-        """``make_providers`` replaces the providers that the configuration names.
+        """Build the node's parts. ``make_providers`` replaces the providers that the configuration names.
 
         Raises:
             Corrupt: the store is damaged.
@@ -124,7 +124,7 @@ class Node:
         self.admission = Admission(machine, insecure=self.insecure, earlier=earlier)
         self.votes = VoteCollector(machine)
         gate = self.license = LicenseGate(machine, clock, earlier)
-        self.outbound_rules = integrations_setup.outbound_rules(config, clock, gate)
+        self.outbound_rules = integrations_setup.build_outbound_rules(config, clock, gate)
         self._make_providers = make_providers
         self.plugins: Sequence[Plugin] = ()
         scanner = Scanner(config.policy)
@@ -133,42 +133,42 @@ class Node:
         quota = self._quota = ProjectQuota(chart, store.first_records(), config.file.projects_per_signer)
         self._genesis, self._members = genesis, machine.registry.cluster.members
         self.addresses = AddressBook(config) if parts.addresses is None else parts.addresses
-        self.installer = installer(config, (), parts.place, parts.peers, clock)
+        self.installer = create_installer(config, (), parts.place, parts.peers, clock)
         self.peer_checks = PeerChecks(config, parts.peers, clock, parts.entropy, self.spawn)
         self._forwarder = Forwarder(self.peer_checks, clock)
-        self.raft = self._consensus(genesis, chart, quota, pace)
+        self.raft = self._create_raft(genesis, chart, quota, pace)
         self.checkpoints = Checkpoints(
             *(self.raft, machine, store, self._proposals, clock),
             every=pace.checkpoint_entries,
             patience=2 * config.timing.election_max,
         )
         self.donor = Donor(config.node_id, parts.shelf, clock)
-        self.snapshots = self._snapshots(chart, pace)
+        self.snapshots = self._create_snapshots(chart, pace)
         self.scrubber = Scrubber(machine, store, chart, genesis, clock, config.file.scrub_seconds)
-        self.cleanup = self._cleanup()
+        self.cleanup = self._create_cleanup()
         self.look_back = None
         if parts.history is not None:
-            self.look_back = LookBack(parts.history, genesis, store, self.raft, clock)
-        self.disk = Disk(
+            self.look_back = PastStateReader(parts.history, genesis, store, self.raft, clock)
+        self.disk = DiskMonitor(
             lambda: self.raft.stalled_s,
             parts.free_bytes,
-            least=config.file.disk.free_min_mib * MIB,
-            patience=config.timing.election_min,
+            min_free_bytes=config.file.disk.free_min_mib * MIB,
+            stall_timeout=config.timing.election_min,
         )
-        self.disk_space = DiskSpace(clock, least=config.file.disk.free_min_mib * MIB)
+        self.disk_space = DiskSpace(clock, min_free_bytes=config.file.disk.free_min_mib * MIB)
         self.refusals = RefusalLog(store.reject, clock, lambda: self.raft.stalled_s is None)
-        self._add_member_changes()
-        self.health = self._health(gate)
-        self.reader = Reader(self.raft, self.checkpoints, self.disk)
-        self.submitter, self.batch_limit = self._submitter(), BatchLimit(clock)
+        self._create_member_change_parts()
+        self.health = self._create_health(gate)
+        self.reader = ReadBarrier(self.raft, self.checkpoints, self.disk)
+        self.submitter, self.batch_limit = self._create_submitter(), BatchLimit(clock)
         self.secret_check = SecretCheck(scanner, self.signer, self.reader.read, self.submitter.submit)
         self._add_listeners(gate, quota)
 
-    def _consensus(self, genesis: Genesis, chart: Chart, quota: ProjectQuota, pace: Pace) -> Raft:
+    def _create_raft(self, genesis: Genesis, chart: Chart, quota: ProjectQuota, pace: NodeIntervals) -> Raft:
         config, parts, machine = self.config, self._parts, self.machine
 
-        def make_queue(raft: Raft) -> Proposals:
-            self._proposals = Proposals(raft, machine, quota, self.clock, self.spawn, self._objection)
+        def make_queue(raft: Raft) -> ProposalQueue:
+            self._proposals = ProposalQueue(raft, machine, quota, self.clock, self.spawn, self._find_objection)
             return self._proposals
 
         return Raft(
@@ -189,14 +189,14 @@ class Node:
             clock=self.clock,
             entropy=parts.entropy,
             timing=config.timing,
-            identity=identity_of(genesis, chart, self.store),
+            identity=build_identity(genesis, chart, self.store),
             applied=machine.position.index,
             keep=config.keep,
             install=self.installer.request,
-            may_lead=lambda hello: chart_support.supports(hello, machine.registry.cluster.chart.chart_hash),
+            may_lead=lambda hello: chart_support.supports_chart(hello, machine.registry.cluster.chart.chart_hash),
         )
 
-    def _snapshots(self, chart: Chart, pace: Pace) -> Snapshots:
+    def _create_snapshots(self, chart: Chart, pace: NodeIntervals) -> Snapshots:
         return Snapshots(
             self.store,
             self._parts.shelf,
@@ -213,7 +213,7 @@ class Node:
             may_write=lambda: self.raft.stalled_s is None,
         )
 
-    def _cleanup(self) -> Cleanup:
+    def _create_cleanup(self) -> Cleanup:
         return Cleanup(
             *(self.machine, self.store, self._parts.purger, self.clock),
             raft=self.raft,
@@ -223,36 +223,40 @@ class Node:
             scrubber=self.scrubber,
         )
 
-    def _add_member_changes(self) -> None:
+    def _create_member_change_parts(self) -> None:
         """Build the parts that talk to nodes outside of this node's Raft group."""
         raft, machine, peers, clock = self.raft, self.machine, self._parts.peers, self.clock
         self.greetings = Greetings(
             *(raft, machine, self.installer, self.addresses, peers, clock),
             spawn=self.spawn,
             principal=lambda: self._key.principal,
-            trouble=lambda: raft.suspended or self.disk.trouble,
+            problem=lambda: raft.suspended or self.disk.problem,
         )
         self.catch_up = CatchUp(raft, machine, self.greetings, self.installer, peers, clock)
         skew_max_us = self.config.timing.skew_max_us
-        self.member_change = ChangeReadiness(machine, self.greetings.answer_of, self._builds, skew_max_us)
+        self.member_change = ChangeReadiness(
+            machine, self.greetings.last_result, self._collect_member_builds, skew_max_us
+        )
 
-    def _health(self, gate: LicenseGate) -> Health:
+    def _create_health(self, gate: LicenseGate) -> Health:
         election_max = self.config.timing.election_max
         health = Health(self.raft, self.disk, self.installer, self.peer_checks, self.clock, election_max=election_max)
         health.is_removed = lambda: self.greetings.is_removed
         health.warnings += [
             lambda: self.raft.clock_trouble or gate.trouble(),  # a wrong clock lets every license look expired
             lambda: None if self.certificate is None else self.certificate.trouble(),
-            lambda: key_trouble(self._key.principal, self.machine.registry, self.config) if health.caught_up else None,
-            lambda: self.peer_checks.trouble(self.raft.leader),
+            lambda: (
+                find_key_problem(self._key.principal, self.machine.registry, self.config) if health.caught_up else None
+            ),
+            lambda: self.peer_checks.describe_problem(self.raft.leader),
         ]
         return health
 
-    def _submitter(self) -> Submitter:
+    def _create_submitter(self) -> Submitter:
         return Submitter(
             raft=self.raft,
             proposals=self._proposals,
-            turns=Turns(self.machine, self.clock, partial(self._proposals.submit, dry_run=False)),
+            turns=TurnScheduler(self.machine, self.clock, partial(self._proposals.submit, dry_run=False)),
             forwarder=self._forwarder,
             admission=self.admission,
             votes=self.votes,
@@ -268,22 +272,22 @@ class Node:
     def _add_listeners(self, gate: LicenseGate, quota: ProjectQuota) -> None:
         """Build the parts that react to applied entries and to changes of leader."""
         raft, config, clock = self.raft, self.config, self.clock
-        self._unfit = UnfitLeader(config.node_id, self.disk, gate, lambda: self.providers, self.peer_checks, clock)
+        self._unfit = LeaderFitness(config.node_id, self.disk, gate, lambda: self.providers, self.peer_checks, clock)
         self._work = LeaderWork(clock, self.spawn, raft.waiting, boots_default=not self.insecure)
-        self._automatic_votes = AutomaticVotes(self.signer, self.submitter.poll)
+        self._automatic_votes = AutomaticVotes(self.signer, self.submitter.tally_votes)
         self.on_leader: list[Callable[[], None]] = []
-        """Called when this node's role, its term or the leader it knows has changed."""
+        """These are called when this node's role, its term or its known leader has changed."""
         self.on_applied: list[Callable[[Applied], None]] = [
             *(self.snapshots.on_applied, quota.on_applied, gate.on_applied, self._automatic_votes.on_applied),
             self.cleanup.on_applied,
         ]
-        self._providers = self._providers_for(config)
-        self._check_support()
-        self._use_members()
+        self._providers = self._create_providers(config)
+        self._suspend_if_chart_unsupported()
+        self._propagate_members()
 
     @property
     def chart(self) -> Chart:
-        """The chart in force."""
+        """The statechart that is active at this node's position in the log."""
         return self.machine.chart
 
     # --- start and stop -----------------------------------------------------------------------------------------------
@@ -296,7 +300,7 @@ class Node:
         jobs = (
             self.health.catch_up(started_at),
             self.snapshots.run(self.machine),
-            self._compact(),
+            self._compact_log_regularly(),
             self.greetings.run(),
             self.peer_checks.run(self.raft.hellos),
             self.catch_up.run(),
@@ -313,59 +317,59 @@ class Node:
         if self._parts.measure_disk is not None:
             _ = self.spawn(self.disk_space.run(self._parts.measure_disk))
 
-    def follow(self, files: FileWatch) -> None:
-        """Reload these files when they change, and report errors in them as health warnings."""
+    def watch_files(self, files: FileWatch) -> None:
+        """Reload the watched files when they change, and report errors in them as health warnings."""
         self.health.warnings.append(lambda: files.trouble)
         _ = self.spawn(files.run())
 
     def reconfigure(self, config: Config) -> bool:
-        """Switch to a reloaded configuration. Returns whether anything differs."""
+        """Switch to a reloaded configuration. Return whether it differs from the previous one."""
         if config == self.config:
             return False
         self.config = config
         self.secret_check.scanner.use(config.policy)
-        self.peer_checks.use(config)
-        self._quota.most = config.file.projects_per_signer
-        self._providers = self._providers_for(config)
-        self._begin_work()
+        self.peer_checks.set_config(config)
+        self._quota.limit = config.file.projects_per_signer
+        self._providers = self._create_providers(config)
+        self._start_leader_work()
         return True
 
-    def _providers_for(self, config: Config) -> tuple[Provider, ...]:
-        self.outbound_rules.allow(integrations_setup.addresses(config))
+    def _create_providers(self, config: Config) -> tuple[Provider, ...]:
+        self.outbound_rules.allow(integrations_setup.list_configured_addresses(config))
         if self._make_providers is not None:
             return tuple(self._make_providers(self.outbound_rules, self.store))
         outbound = Outbound(self.outbound_rules, self._parts.send)
-        made = integrations_setup.providers(
+        made = integrations_setup.create_providers(
             *(config, outbound, self._parts.entropy, self.store),
             archive=self._parts.archive,
-            differences=self.peer_checks.differences,
+            differences=self.peer_checks.differing_settings,
         )
         return tuple(made)
 
     @property
     def providers(self) -> tuple[Provider, ...]:
-        """What runs while this node leads."""
+        """The providers that run while this node is the leader."""
         return (*self._providers, self.votes, *(each for plugin in self.plugins for each in plugin.providers))
 
-    def sign_with(self, key: NodeKey) -> None:
-        """Sign with this key from now on.
+    def set_signing_key(self, key: NodeKey) -> None:
+        """Use this key for everything that the node signs from now on.
 
         Raises:
-            Misconfigured: the cluster would refuse what it signs.
+            Misconfigured: the cluster would refuse what the key signs.
         """
         if key.principal == self._key.principal:
             return
-        if (trouble := key_trouble(key.principal, self.machine.registry, self.config)) is not None:
-            raise Misconfigured(f"{self.config.node_id}: {trouble}")
+        if (problem := find_key_problem(key.principal, self.machine.registry, self.config)) is not None:
+            raise Misconfigured(f"{self.config.node_id}: {problem}")
         self._key = key
         self.signer.set_key(key)
-        self._begin_work()
+        self._start_leader_work()
         _log.info("renewed signing key taken", principal=key.principal)
 
-    async def hand_over(self) -> None:
-        """Begin to stop: admit nothing more, report "not ready", and hand leadership over.
+    async def begin_shutdown(self) -> None:
+        """Begin to shut down: admit no more proposals, report "not ready", and transfer leadership.
 
-        Returns when the new leader is known, or after an election timeout. Requests are still answered: this leader
+        Return when the new leader is known, or after an election timeout. Requests are still answered: this leader
         commits those in flight, and the others are held for the next leader.
         """
         self.health.stopping = True
@@ -378,25 +382,28 @@ class Node:
             while self.raft.leader in (None, self.config.node_id) and self.clock.monotonic() < deadline:
                 await self.submitter.wait_for_leader_change(deadline)
         if self.raft.leader in (None, self.config.node_id):
-            self.submitter.stop_holding()
+            self.submitter.stop_waiting_for_leader()
 
     async def stop(self) -> None:
-        """Hand leadership over, if that has not happened yet, and leave. The caller that opened the store syncs and
-        closes it."""
+        """Transfer leadership if that has not happened yet, and stop all parts of the node.
+
+        The caller that opened the store must sync and close it.
+        """
         self.health.stopping = True
         self._proposals.refuse_queued("this node is shutting down")
         await self.raft.transfer_leadership(None)
-        self.submitter.stop_holding()
+        self.submitter.stop_waiting_for_leader()
         if self._check_timer is not None:
             self._check_timer.cancel()
         self._background.cancel()
         await self.snapshots.settle()
-        await self.cleanup.settle()
+        await self.cleanup.wait_until_idle()
         await self.raft.stop()
         self._forwarder.stop()
 
-    async def _compact(self) -> None:
-        """Keep the log short: cut it behind the newest snapshot, and ask for a snapshot when the log is long."""
+    async def _compact_log_regularly(self) -> None:
+        """Keep the log short: delete entries that the newest snapshot covers, and request a snapshot when it is
+        long."""
         while True:
             await self.clock.sleep(COMPACT_SECONDS)
             if self.raft.retention.is_full():
@@ -405,107 +412,110 @@ class Node:
 
     def _check_regularly(self) -> None:
         try:
-            self._check()
+            self._run_periodic_checks()
         except Exception as error:
             exits.unforeseen("the node's periodic check raised an unexpected exception", error)
         self._check_timer = self.clock.call_later(CHECK_SECONDS, self._check_regularly)
 
-    def _check(self) -> None:
-        """What a node does twice a second."""
+    def _run_periodic_checks(self) -> None:
+        """Check the checkpoints, the disk, the leader's fitness and the node's health. This runs twice a second."""
         self.checkpoints.tick()
-        self.disk.look()
-        self.disk_space.note(self.disk.free_bytes)
+        self.disk.refresh()
+        self.disk_space.add_sample(self.disk.free_bytes)
         if self.disk.is_stalled:
-            self._proposals.refuse_queued(self.disk.trouble or "", Code.DISK_SLOW)
-        if successor := self._unfit.successor(self.raft.role is Role.LEADER, self.raft.successors):
-            _ = self.spawn(self._hand_to(successor))
+            self._proposals.refuse_queued(self.disk.problem or "", Code.DISK_SLOW)
+        if successor := self._unfit.choose_successor(self.raft.role is Role.LEADER, self.raft.successors):
+            _ = self.spawn(self._transfer_leadership_to(successor))
         self.health.check()
-        self.refusals.write()
+        self.refusals.flush()
 
-    async def _hand_to(self, successor: str) -> None:
+    async def _transfer_leadership_to(self, successor: str) -> None:
         await self.raft.transfer_leadership(successor)
 
     # --- the replicated state machine, called by consensus ------------------------------------------------------------
 
     def apply(self, index: int, term: int, payload: bytes | None) -> Applied:
-        """Apply one committed entry to the machine, the store and the listeners. An exception in it ends the
-        process."""
+        """Apply one committed entry to the machine, the store and the listeners. An exception here ends the process."""
         applied = self.machine.apply(index, term, payload)
-        self._proposals.answer(applied)
+        self._proposals.answer_applied(applied)
         self.store.commit(applied)  # listeners read the store, so it comes first
         exits.failpoint("applied")
         self.checkpoints.on_applied(applied)
-        self._check_support()
+        self._suspend_if_chart_unsupported()
         for listener in (*self.on_applied, *self._work.listeners()):
             listener(applied)
-        self._note_members()
+        self._handle_member_changes()
         if payload is None and not self._work.is_running:
-            self._begin_work()
+            self._start_leader_work()
         return applied
 
-    def _note_members(self) -> None:
-        """React if the last applied entry has changed anything about the members."""
+    def _handle_member_changes(self) -> None:
+        """Update Raft and the other parts if the last applied entry has changed anything about the members."""
         before, members = self._members, self.machine.registry.cluster.members
         if members is before:
             return
         self._members = members
         if members.config_epoch != before.config_epoch:
-            self.raft.seal(identity_of(self._genesis, self.machine.build, self.store), tuple(sorted(members.nodes)))
-        self._use_members()
+            self.raft.seal(build_identity(self._genesis, self.machine.build, self.store), tuple(sorted(members.nodes)))
+        self._propagate_members()
         if members.change and members.change != before.change:
             if not members.change.sealed_at:
                 self.raft.sync()  # after a crash, the new nodes may be the only ones left to ask
-            self.greetings.on_members()
+            self.greetings.on_member_change()
 
-    def _use_members(self) -> None:
-        """Tell the parts who the members are, where they are, and whose stores count."""
+    def _propagate_members(self) -> None:
+        """Tell the node's parts who the members are, what their addresses are, and which of their stores are
+        accepted."""
         members, me = self._members, self.config.node_id
-        self.addresses.follow(members)
+        self.addresses.update(members)
         self.installer.others = self.addresses.others
         names = sorted({me, *members.nodes})
         self.snapshots.turns = self.snapshots.turns._replace(place=names.index(me), members=len(names))
         self.raft.accept({node: member.incarnation for node, member in members.nodes.items()})
         if self.greetings.is_removed:
-            self.submitter.stop_holding()
+            self.submitter.stop_waiting_for_leader()
 
     def on_role(self, role: Role, term: int, leader: str | None) -> None:
-        """React to a new role, term or leader: pending state is uncertain, and callers that wait for a leader may go
-        on."""
-        self.elections.note(term, leader)
+        """React to a new role, term or leader: drop uncommitted state, and wake the callers that wait for a leader."""
+        self.elections.record_leader(term, leader)
         self.machine.pending.clear()
-        self._work.end()
+        self._work.stop()
         if role is Role.LEADER:
-            self._unfit.began()
-            self._begin_work()
+            self._unfit.on_elected()
+            self._start_leader_work()
         self.submitter.on_role(role, leader)
         self.checkpoints.on_role(role)
         for listener in self.on_leader:
             listener()
 
-    def _begin_work(self) -> None:
-        """Start what this node does while it leads, or start it anew. A suspended leader does none of it: its state is
-        old or wrong."""
+    def _start_leader_work(self) -> None:
+        """Start or restart the leader's background work, if this node is the leader.
+
+        A suspended leader does none of it, because its state is old or wrong.
+        """
         if self.raft.role is not Role.LEADER or self.raft.suspended is not None:
             return
         if self._members.change and self.machine.position.term != self.raft.term:
             return  # its log may hold a seal; `apply` begins the work once it is known that it does not
         leadership = Leadership(
             *(self.raft.term, self.machine, self.clock, self._key, self.submitter.submit_as_leader),
-            enqueue_note=self._proposals.note,
+            enqueue_note=self._proposals.enqueue_note,
             scanner=self.secret_check.scanner,
         )
-        self._work.begin(leadership, self.providers)
+        self._work.start(leadership, self.providers)
 
-    def _check_support(self) -> None:
-        reason = chart_support.lacking(self.machine)
+    def _suspend_if_chart_unsupported(self) -> None:
+        reason = chart_support.describe_missing_chart(self.machine)
         if reason is not None:
             self.raft.suspend(reason)
 
-    def _objection(self, item: Item) -> Objection | None:
-        lacking = chart_support.objection(item, self.machine, self._builds) or self.member_change.objection(item)
-        return lacking or next(filter(None, (plugin.objection(item) for plugin in self.plugins)), None)
+    def _find_objection(self, item: Item) -> Objection | None:
+        lacking = chart_support.find_chart_objection(
+            item, self.machine, self._collect_member_builds
+        ) or self.member_change.find_objection(item)
+        return lacking or next(filter(None, (plugin.find_objection(item) for plugin in self.plugins)), None)
 
-    def _builds(self) -> dict[str, Hello | None]:
-        """What each member reported about its build; None for a member that is out of reach."""
+    def _collect_member_builds(self) -> dict[str, Hello | None]:
+        """Return what each member has reported about its build, or None for a member that cannot be reached."""
         me = {self.config.node_id: self.raft.local_hello()}
         return dict.fromkeys(self.raft.peer_ids) | self.raft.hellos() | me

@@ -1,7 +1,7 @@
-"""What a node runs on.
+"""Defines what a node needs from its surroundings, such as clock, disk and network.
 
-The server, the simulation and the tests all build the same `Node`. What they do differently is in ``Parts``: real
-clocks, disks and sockets in one case, simulated ones in the other.
+The server, the simulation and the tests all build the same `Node`. They differ in its ``NodeDependencies``: real
+clocks, disks and sockets in one case, and simulated ones in the others.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ from swoosh import limits
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Parts:
-    """What a node runs on. The caller opens these parts, and closes them after the node has stopped.
+class NodeDependencies:
+    """Everything that a node needs from outside. The caller opens these, and closes them after the node has stopped.
 
     Attributes:
         kv: the store of this node, with any installed snapshot already in place (``install.finish``).
@@ -44,12 +44,12 @@ class Parts:
         place: receives snapshots from peers.
         purger: removes erased data from the files.
         transport: carries consensus messages between members.
-        peers: carries questions to other members (cluster/network/peer_calls.py).
+        peers: carries requests to other members (cluster/network/peer_calls.py).
         send: sends a request to an outside system.
         free_bytes: how much may still be written to the disk of the store.
-        measure_disk: says what takes the disk; None if the node has no real one.
+        measure_disk: measures what occupies the disk; None if the node has no real disk.
         check_snapshot: examines each new snapshot; None skips that.
-        history: what was proposed, to show earlier states; None if this node keeps none.
+        history: the old log entries from which earlier states are reconstructed; None if this node keeps none.
         certificate: what this node shows to the other members; None if it has none.
         caller_certificate: what this node shows to its callers; None if it has no TLS for them.
         archive: opens the folder that the configuration names as the archive.
@@ -79,8 +79,11 @@ class Parts:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Pace:
-    """How often a node does its regular work. Simulations and tests set smaller numbers to see it happen."""
+class NodeIntervals:
+    """How often a node makes checkpoints and snapshots, and how many log entries it keeps in memory.
+
+    Simulations and tests set smaller numbers, so that these things happen within a short run.
+    """
 
     checkpoint_entries: int = limits.CHECKPOINT_EVERY
     snapshot_entries: int = SECTION_ENTRIES
@@ -90,4 +93,4 @@ class Pace:
     log_entries_in_memory: int = MEMORY_ENTRIES
 
 
-PACE = Pace()
+DEFAULT_INTERVALS = NodeIntervals()

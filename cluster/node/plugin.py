@@ -12,26 +12,26 @@ from swoosh.entry import Item
 
 
 class Plugin(Protocol):
-    """One plugin on one node."""
+    """An optional extension of a node, which can add providers, routes, calls between members and background work."""
 
     @property
     def providers(self) -> Sequence[Provider]:
         """The providers to run while this node leads."""
         ...
 
-    def objection(self, item: Item) -> Objection | None:
-        """Why the leader must not take this item into the log now; None if it may."""
+    def find_objection(self, item: Item) -> Objection | None:
+        """Return why the leader must not append this item to the log now, or None if it may."""
         ...
 
     @property
     def peer_calls(self) -> Sequence[tuple[PeerCall[Any, Any], Callable[..., Awaitable[object]]]]:
-        """Its calls between members, each with its handler, like `CALLS` in cluster/http/peer_app.py."""
+        """The plugin's calls between members, each with its handler, like `CALLS` in cluster/http/peer_app.py."""
         ...
 
     async def run(self) -> None:
-        """Do its background work on this node, until cancelled."""
+        """Do the plugin's background work on this node, until cancelled."""
         ...
 
-    def add_to(self, app: Any) -> None:
-        """Add its routes, middleware and metrics to the public web application."""
+    def add_to_app(self, app: Any) -> None:
+        """Add the plugin's routes, middleware and metrics to the public web application."""
         ...

@@ -1,6 +1,6 @@
-"""``RefusalLog``: records refused proposals for operators (`GET /rejections`), on this node only.
+"""Records refused proposals for operators (`GET /rejections`), on this node only.
 
-They are outside every hash. While the disk is stalled they are held in memory, and the oldest ones are dropped.
+No hash covers these records. While the disk is stalled they are buffered in memory, and the oldest are dropped.
 """
 
 from __future__ import annotations
@@ -12,25 +12,25 @@ from cluster.runtime.clock import Clock
 from swoosh.entry import Item, signers_of
 from swoosh.outcome import Answer, Refused
 
-HELD = 1_000
+BUFFERED_MAX = 1_000
 
 
 class RefusalLog:
-    """The refusals that one node has recorded.
+    """Writes the refusals that this node has sent to its store, and buffers them while the disk is stalled.
 
     Args:
         store: stores a refusal, the time in microseconds, and the signer.
-        may_write: tells whether that is possible now.
+        may_write: returns whether the store may be written now.
     """
 
     def __init__(self, store: Callable[[Refused, int, str], None], clock: Clock, may_write: Callable[[], bool]) -> None:
         self._store, self._clock, self._may_write = store, clock, may_write
-        self._held: deque[tuple[Refused, int, str]] = deque(maxlen=HELD)
+        self._buffer: deque[tuple[Refused, int, str]] = deque(maxlen=BUFFERED_MAX)
 
     def add(self, refused: Refused, signer: str) -> None:
         """Record a refusal and who signed the proposal."""
-        self._held.append((refused, self._clock.wall_us(), signer))
-        self.write()
+        self._buffer.append((refused, self._clock.wall_us(), signer))
+        self.flush()
 
     def add_all(self, items: Sequence[Item], answers: Sequence[Answer]) -> None:
         """Record the refusals among the answers to these items."""
@@ -41,7 +41,7 @@ class RefusalLog:
             if isinstance(answer, Refused):
                 self.add(answer, signer)
 
-    def write(self) -> None:
-        """Write what is held, if that is possible now."""
-        while self._held and self._may_write():
-            self._store(*self._held.popleft())
+    def flush(self) -> None:
+        """Write the buffered refusals to the store, unless the disk is stalled."""
+        while self._buffer and self._may_write():
+            self._store(*self._buffer.popleft())

@@ -15,16 +15,18 @@ from cluster.runtime.file_watch import FileWatch
 _log = structlog.get_logger(__name__)
 
 
-def watch(path: Path, held: Callable[[], Config], reconfigure: Callable[[Config], bool], clock: Clock) -> FileWatch:
-    """Watch a configuration file, and the files that it names.
+def watch_config(
+    path: Path, current_config: Callable[[], Config], reconfigure: Callable[[Config], bool], clock: Clock
+) -> FileWatch:
+    """Create a watch that reloads the configuration when its file, or a file that it names, changes.
 
     Args:
-        held: what the node runs with.
-        reconfigure: uses what was read anew (`Node.reconfigure`). Returns whether anything differs.
+        current_config: returns the configuration that the node runs with.
+        reconfigure: applies a reloaded configuration (`Node.reconfigure`), and returns whether it differs.
     """
 
     def reload() -> None:
-        if reconfigure(config.load(path, held=held())):
+        if reconfigure(config.load(path, held=current_config())):
             _log.info("changed configuration taken")
 
-    return FileWatch(lambda: (path, *held().used), reload, clock, what="changed configuration")
+    return FileWatch(lambda: (path, *current_config().used), reload, clock, what="changed configuration")

@@ -1,4 +1,4 @@
-"""The settings that must be equal on all nodes, and their keyed digests.
+"""Lists the settings that must be equal on all nodes, and computes keyed digests of them.
 
 A load balancer sends a caller to any node, so a token that one node has kept works for some of the requests. Nodes
 compare digests to notice that (peer_checks.py). The digests cover secrets, so they go only to other members, under a
@@ -23,8 +23,10 @@ KEY_BYTES = 32
 
 
 def shared_settings(config: Config) -> dict[str, Any]:
-    """The values by their names in `swoosh.toml`. Releases compare the names that both know, so a value keeps its form
-    as long as it keeps its name."""
+    """Return the settings that must be equal on all nodes, by their names in `swoosh.toml`.
+
+    Different releases compare the names that both know, so a value must keep its form as long as it keeps its name.
+    """
     file, whoosh, issues = config.file, config.whoosh, config.issues
     access = whoosh.access
     keys = [(key.algorithm_name, key.key_id or "", key.Algorithm.to_jwk(key.key)) for key in access.provider.keys]
@@ -54,7 +56,7 @@ def shared_settings(config: Config) -> dict[str, Any]:
 
 
 class SettingDigests:
-    """The digests of one configuration."""
+    """Computes keyed digests of one configuration's shared settings, and compares them with those of other nodes."""
 
     def __init__(self, config: Config) -> None:
         values = shared_settings(config).items()
@@ -64,15 +66,17 @@ class SettingDigests:
 
     @property
     def names(self) -> list[str]:
-        """The settings that are compared."""
+        """The names of the settings that are compared."""
         return list(self._hashes)
 
-    def under(self, key: bytes) -> dict[str, bytes]:
-        """The digest of each setting under this key."""
+    def compute_digests(self, key: bytes) -> dict[str, bytes]:
+        """Return the HMAC of each setting under this key."""
         return {name: hmac.digest(key, hashed, "sha256") for name, hashed in self._hashes.items()}
 
-    def differing(self, key: bytes, theirs: Mapping[str, bytes]) -> tuple[str, ...]:
-        """The settings of which another node, using this key, has another digest."""
+    def find_differences(self, key: bytes, theirs: Mapping[str, bytes]) -> tuple[str, ...]:
+        """Return the names of the settings for which another node's digests, made with this key, differ from ours."""
         return tuple(
-            name for name, own in self.under(key).items() if not hmac.compare_digest(theirs.get(name, own), own)
+            name
+            for name, own in self.compute_digests(key).items()
+            if not hmac.compare_digest(theirs.get(name, own), own)
         )

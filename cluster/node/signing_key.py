@@ -9,8 +9,8 @@ from swoosh.catalog import Registry
 from swoosh.principal import NODE_ROLES
 
 
-def key_trouble(principal: str, registry: Registry, config: Config) -> str | None:
-    """Why the cluster would refuse what this node signs as ``principal``, and how to fix that; None if it would not."""
+def find_key_problem(principal: str, registry: Registry, config: Config) -> str | None:
+    """Return why the cluster would refuse what this node signs as ``principal``, and how to fix that, or None."""
     identity = registry.cluster.identities.entries.get(principal)
     if identity is not None and not identity.revoked and "node" in identity.roles:
         return None

@@ -1,4 +1,4 @@
-"""Gets proposals and votes to the leader, from any node.
+"""Routes proposals and votes from any node to the leader.
 
 The leader puts proposals into its own queue (proposals/queue.py). Any other node forwards them in one hop
 (forwarder.py). While no leader is known they are held for a short time, and sent to the next one.
@@ -14,12 +14,12 @@ from itertools import islice
 from cluster.integrity.checkpoints import Checkpoints
 from cluster.node.forwarder import Forwarder
 from cluster.node.health import Health
-from cluster.node.reader import Reader
+from cluster.node.reader import ReadBarrier
 from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import Admission
-from cluster.proposals.disk_check import Disk
-from cluster.proposals.queue import Proposals
-from cluster.proposals.turns import Turns
+from cluster.proposals.disk_check import DiskMonitor
+from cluster.proposals.queue import ProposalQueue
+from cluster.proposals.turns import TurnScheduler
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.raft.driver import Raft, Role
 from cluster.runtime.clock import Clock, done_by
@@ -34,7 +34,7 @@ _LEADER_LOST = (Code.NO_LEADER, Code.OUTCOME_UNKNOWN, Code.DISK_SLOW, Code.DISK_
 
 
 class Submitter:
-    """Submits for one node.
+    """Passes proposals and votes to the leader, which may be this node, and retries them after a change of leader.
 
     Args:
         forward_wait: how many seconds items are held while there is no leader.
@@ -44,16 +44,16 @@ class Submitter:
         self,
         *,
         raft: Raft,
-        proposals: Proposals,
-        turns: Turns,
+        proposals: ProposalQueue,
+        turns: TurnScheduler,
         forwarder: Forwarder,
         admission: Admission,
         votes: VoteCollector,
         refusals: RefusalLog,
-        reader: Reader,
+        reader: ReadBarrier,
         health: Health,
         checkpoints: Checkpoints,
-        disk: Disk,
+        disk: DiskMonitor,
         clock: Clock,
         forward_wait: float,
     ) -> None:
@@ -61,21 +61,21 @@ class Submitter:
         self._admission, self._votes, self._refusals, self._reader = admission, votes, refusals, reader
         self._health, self._checkpoints, self._disk = health, checkpoints, disk
         self._clock, self._forward_wait = clock, forward_wait
-        self._is_holding = True
+        self._may_wait_for_leader = True
         self._leader_changed: asyncio.Future[None] | None = None
 
     # --- proposals ----------------------------------------------------------------------------------------------------
 
-    def overload(self, caller: str) -> Unavailable | None:
-        """Why this node would refuse another proposal of this caller now, because too many wait already, or None."""
+    def check_overload(self, caller: str) -> Unavailable | None:
+        """Return a refusal if too many proposals wait to take another one from this caller, and otherwise None."""
         leader = self._raft.leader
         if self._raft.role is Role.LEADER:
-            return self._proposals.overload(caller)
-        return None if leader in (None, self._raft.me) else self._forwarder.overload(leader, caller)
+            return self._proposals.check_overload(caller)
+        return None if leader in (None, self._raft.me) else self._forwarder.check_overload(leader, caller)
 
-    def expect(self, requests: int) -> None:
-        """Note how many requests to write have arrived and are still unread, so that they can share a log entry."""
-        self._proposals.expect(requests)
+    def set_unread_requests(self, requests: int) -> None:
+        """Report how many write requests have arrived and are still unread, so that they can share a log entry."""
+        self._proposals.set_unread_requests(requests)
 
     async def submit(
         self,
@@ -85,24 +85,26 @@ class Submitter:
         dry_run: bool = False,
         in_turn: bool = False,
     ) -> list[Answer]:
-        """Submit items on any node and wait for their answers, one per proposal or fact, batches flattened.
+        """Submit items from any node, and return one answer per proposal or fact, with batches flattened.
 
         ``deadline`` is in monotonic seconds. Without a leader the items are held up to ``forward_wait``, so that a
         client behind a load balancer sees a slow answer rather than an error. If a leader fails before it answers, they
-        are sent to the next one; their keys prevent that they are applied twice. ``in_turn`` is for single proposals;
-        see proposals/turns.py.
+        are sent to the next one; their idempotency keys keep them from being applied twice. ``in_turn`` is for single
+        proposals; see proposals/turns.py.
         """
         held_until = min(deadline, self._clock.monotonic() + self._forward_wait)
-        in_doubt = False
+        is_outcome_unknown = False
         while True:
             answers = await self._submit_once(items, deadline, dry_run, in_turn)
-            if in_doubt:
+            if is_outcome_unknown:
                 answers = of_repeat(answers)
             undecided = all(isinstance(answer, Unavailable) and answer.code in _LEADER_LOST for answer in answers)
-            in_doubt = in_doubt or any(isinstance(answer, Unavailable) and answer.admitted for answer in answers)
+            is_outcome_unknown = is_outcome_unknown or any(
+                isinstance(answer, Unavailable) and answer.admitted for answer in answers
+            )
             if self._disk.is_stalled:  # consensus stands still here, so this node would not learn of the next leader
                 undecided = False
-            if not undecided or self._clock.monotonic() >= held_until or not self._is_holding:
+            if not undecided or self._clock.monotonic() >= held_until or not self._may_wait_for_leader:
                 if not dry_run:
                     self._refusals.add_all(items, answers)
                 return answers
@@ -119,79 +121,84 @@ class Submitter:
     async def submit_as_leader(
         self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False
     ) -> list[Answer]:
-        """Submit items if this node leads, else answer that it does not. Never forwards."""
-        refusal = self._refusal_as_leader(items)
+        """Submit items if this node is the leader, and otherwise refuse them. They are never forwarded."""
+        refusal = self._check_may_queue(items)
         if refusal is not None:
             return [refusal] * sum(map(answer_count, items))
         if in_turn and isinstance(items[0], ProposalItem):
             return [await self._turns.submit(items[0], deadline)]
         return await self._proposals.submit(items, deadline, dry_run=dry_run)
 
-    def _refusal_as_leader(self, items: Sequence[Item] = ()) -> Unavailable | None:
-        """Why this node may not queue proposals now, or None."""
+    def _check_may_queue(self, items: Sequence[Item] = ()) -> Unavailable | None:
+        """Return a refusal if this node may not queue proposals as the leader now, and otherwise None."""
         if self._raft.role is not Role.LEADER or self._health.stopping or self._raft.suspended is not None:
             return not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
         if self._checkpoints.halted is not None:
             return not_admitted(Code.HALTED, self._checkpoints.halted)
-        return self._disk.refusal(items)
+        return self._disk.check_admission(items)
 
     async def submit_forwarded(
         self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False
     ) -> list[Answer]:
-        """Recheck and submit what another member accepted. Items that fail the recheck are "not admitted", never
-        finally refused: a new leader may not have applied everything that the other member has."""
+        """Check again and submit the items that another member has forwarded.
+
+        Items that fail the check are "not admitted", and never refused for good: a new leader may not have applied
+        everything that the other member has.
+        """
         try:
-            doubts = [self._admission.recheck(item) for item in items]
+            errors = [self._admission.recheck(item) for item in items]
         except Malformed as error:
-            doubts = [error.reason] * len(items)
-        confirmed = [item for item, doubt in zip(items, doubts, strict=True) if doubt is None]
+            errors = [error.reason] * len(items)
+        confirmed = [item for item, failure in zip(items, errors, strict=True) if failure is None]
         submit = partial(self.submit_as_leader, dry_run=dry_run, in_turn=in_turn)
         judged = iter(await submit(confirmed, deadline) if confirmed else ())
         answers: list[Answer] = []
-        for item, doubt in zip(items, doubts, strict=True):
-            if doubt is None:
+        for item, failure in zip(items, errors, strict=True):
+            if failure is None:
                 answers.extend(islice(judged, answer_count(item)))
             else:
-                answers.extend([not_admitted(Code.NO_LEADER, doubt)] * answer_count(item))
+                answers.extend([not_admitted(Code.NO_LEADER, failure)] * answer_count(item))
         return answers
 
     # --- votes --------------------------------------------------------------------------------------------------------
 
-    async def poll(self, project: str, vote: Vote | None, deadline: float) -> TallyResult:
-        """The votes that the leader has gathered on a project's council, including ``vote`` if it is given and
-        counts."""
+    async def tally_votes(self, project: str, vote: Vote | None, deadline: float) -> TallyResult:
+        """Return the votes that the leader has collected on a project's council, after passing on ``vote`` if given."""
         leader = self._raft.leader
         if self._raft.role is Role.LEADER:
-            return await self.poll_as_leader(project, vote, deadline)
+            return await self.tally_votes_as_leader(project, vote, deadline)
         if leader is None or leader == self._raft.me:
             return not_admitted(Code.NO_LEADER, "no leader is known")
-        return await self._forwarder.poll(leader, project, vote, deadline)
+        return await self._forwarder.tally_votes(leader, project, vote, deadline)
 
-    async def poll_as_leader(self, project: str, vote: Vote | None, deadline: float) -> TallyResult:
-        """As ``poll``, on the leader. A refusal based on state is final, so it needs everything committed to be
-        applied."""
+    async def tally_votes_as_leader(self, project: str, vote: Vote | None, deadline: float) -> TallyResult:
+        """Add ``vote`` if given, and return the votes on a project's council. This node must be the leader.
+
+        A refusal that depends on the state is final, so it is given only once everything committed is applied.
+        """
         if self._raft.role is not Role.LEADER or self._health.stopping:
             return not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
-        found = self._votes.tally(project, vote)
-        if not isinstance(found, Refused) or found.code is Code.BAD_SIGNATURE:
-            return found
+        result = self._votes.tally(project, vote)
+        if not isinstance(result, Refused) or result.code is Code.BAD_SIGNATURE:
+            return result
         return await self._reader.read("linearizable", deadline) or self._votes.tally(project, vote)
 
     # --- changes of leader --------------------------------------------------------------------------------------------
 
     def on_role(self, role: Role, leader: str | None) -> None:
-        """React to a new role, term or leader: answer what the old leader had queued, and resend what is held."""
-        self._turns.end()
+        """React to a new role, term or leader: answer what was queued here, and resend the items that wait for a
+        leader."""
+        self._turns.release_all()
         if role is not Role.LEADER:
             self._proposals.refuse_queued(f"{self._raft.me} does not lead")
         if leader is not None:
             self._forwarder.on_leader(leader)
-        self._wake_held()
+        self._wake_waiting_requests()
 
-    def stop_holding(self) -> None:
+    def stop_waiting_for_leader(self) -> None:
         """Answer all requests that wait for a leader, because this node will not learn of one any more."""
-        self._is_holding = False
-        self._wake_held()
+        self._may_wait_for_leader = False
+        self._wake_waiting_requests()
 
     async def wait_for_leader_change(self, deadline: float) -> None:
         """Wait until this node's role or the leader changes, but at most `LEADER_POLL_SECONDS`."""
@@ -199,6 +206,6 @@ class Submitter:
             self._leader_changed = asyncio.get_running_loop().create_future()
         await done_by(self._clock, min(deadline, self._clock.monotonic() + LEADER_POLL_SECONDS), self._leader_changed)
 
-    def _wake_held(self) -> None:
+    def _wake_waiting_requests(self) -> None:
         if self._leader_changed is not None and not self._leader_changed.done():
             self._leader_changed.set_result(None)

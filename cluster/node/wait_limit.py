@@ -11,27 +11,29 @@ from contextlib import contextmanager
 
 
 class TooManyWaiting(Exception):
-    """The limit is reached. Nothing was started."""
+    """Raised when the limit of waiting callers is reached. Nothing was started for the caller."""
 
 
 class WaitLimit:
-    """Lets a limited number of callers wait. ``what`` names them in the refusal: "512 reads wait on this node
-    already"."""
+    """Limits how many callers may wait at once.
 
-    def __init__(self, most: int, what: str) -> None:
-        self._most, self._what, self._taken = most, what, 0
+    ``label`` names the callers in the refusal, as in "512 reads wait on this node already".
+    """
+
+    def __init__(self, limit: int, label: str) -> None:
+        self._limit, self._label, self._waiting = limit, label, 0
 
     @contextmanager
-    def taken(self) -> Iterator[None]:
+    def slot(self) -> Iterator[None]:
         """Count the caller as waiting while the block runs.
 
         Raises:
             TooManyWaiting: the limit is reached.
         """
-        if self._taken >= self._most:
-            raise TooManyWaiting(f"{self._most} {self._what} wait on this node already")
-        self._taken += 1
+        if self._waiting >= self._limit:
+            raise TooManyWaiting(f"{self._limit} {self._label} wait on this node already")
+        self._waiting += 1
         try:
             yield
         finally:
-            self._taken -= 1
+            self._waiting -= 1

@@ -1,1 +1,1 @@
-"""What a node does with a proposal: it checks the request, then the leader queues it for the log."""
+"""Checks proposals on the node that receives them, and queues them for the log on the leader."""

@@ -1,8 +1,8 @@
-"""Checks that run once, on the node that receives a request, before anything enters the log.
+"""Checks each request once, on the node that receives it, before anything enters the log.
 
-They cover form, signatures and plainly missing rights (Brief §9). Builds could disagree on some verdicts, above all on
-Ed25519 signatures. So one pinned verifier decides them here, and the verdicts travel with the item: no replica decides
-them again. This module knows nothing of HTTP and changes no state.
+The checks cover form, signatures and plainly missing rights (Brief §9). Builds could disagree on some verdicts, above
+all on Ed25519 signatures. So one pinned verifier decides them here, and the verdicts travel with the item: no replica
+decides them again. This module knows nothing of HTTP and changes no state.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from swoosh.quorum import votes_in
 
 UNSIGNED = "every proposal is signed with Ed25519"
 UNSIGNED_FACT = "a fact is signed by its provider"
-_WEIGHTY = ("policy", "council")
+_SENSITIVE_REGIONS = ("policy", "council")
 
 
 class Admission:
-    """Decides which requests may go on towards the log.
+    """Checks the form, signatures and rights of proposals and facts, and turns them into items for the log.
 
     Args:
         machine: has the identities as this node has applied them, and the chart in force, which says who may sign what.
@@ -44,33 +44,36 @@ class Admission:
         self._insecure = insecure
         self.earlier = tuple(earlier)
 
-    def proposal(self, document: Any, *, signed_here: bool = False) -> ProposalItem | Refused:
-        """Check one proposal, as parsed by ``canonical.parse``. A signature from a header is in ``signature``.
+    def check_proposal(self, document: Any, *, signed_here: bool = False) -> ProposalItem | Refused:
+        """Check one proposal, as parsed by ``canonical.parse``. Return its item for the log, or a refusal.
 
-        ``signed_here``: this node has just signed it, so the signature is not verified. The key's rights still are.
+        A signature from a header must already be in the field ``signature``. With ``signed_here``, this node has just
+        signed the proposal, so the signature is not verified. The key's rights still are.
         """
         try:
-            sent, proposal, form = self._read(document)
+            sent, proposal, form = self._parse_proposal(document)
         except Malformed as error:
             if not self._insecure and _lacks_signature(document, "signer"):
                 return Refused(Code.UNSIGNED, (UNSIGNED, error.reason))
             return _refuse(error.code, error.reason)
         if form.head == PREVIOUS:
             return _refuse(Code.MALFORMED, "current_state_hash @prev is for batches under one signature", form)
-        refused = self._unsigned(proposal, form)
+        refused = self._check_signer(proposal, form)
         if refused is not None:
             return refused
         trusted = proposal.signature is None
         if not trusted and not signed_here:
             covered = partial(signing.proposal_preimage, document)
-            fault = self._signature_fault(form.signer, covered, proposal.signature or "", "this object")
-            if fault is not None:
-                return _refuse(Code.BAD_SIGNATURE, fault, form)
-        return self._entitled(form, trusted) or self._item(sent, form, trusted)
+            signature_error = self._find_signature_error(form.signer, covered, proposal.signature or "", "this object")
+            if signature_error is not None:
+                return _refuse(Code.BAD_SIGNATURE, signature_error, form)
+        return self._check_rights(form, trusted) or self._build_item(sent, form, trusted)
 
-    def batch(self, document: Any) -> BatchItem | Refused:
-        """Check ``{"proposals": […], "signer", "signature"}``: many proposals under one signature, for one log
-        entry."""
+    def check_batch(self, document: Any) -> BatchItem | Refused:
+        """Check a batch of proposals under one signature. Return one item for the log, or a refusal.
+
+        The document has the form ``{"proposals": […], "signer", "signature"}``.
+        """
         if not isinstance(document, dict) or set(document) != {"proposals", "signer", "signature"}:
             return _refuse(Code.MALFORMED, "a signed batch is {proposals, signer, signature}")
         proposals, signer, signature = document["proposals"], document["signer"], document["signature"]
@@ -79,14 +82,16 @@ class Admission:
         if not 1 <= len(proposals) <= limits.ENTRY_PROPOSALS_MAX:
             return _refuse(Code.TOO_LARGE, f"a batch holds 1 to {limits.ENTRY_PROPOSALS_MAX} proposals")
         name = principal.normalise(signer)
-        fault = self._signature_fault(name, partial(signing.batch_preimage, proposals), signature, "these proposals")
-        if fault is not None:
-            return _refuse(Code.BAD_SIGNATURE, fault)
+        signature_error = self._find_signature_error(
+            name, partial(signing.batch_preimage, proposals), signature, "these proposals"
+        )
+        if signature_error is not None:
+            return _refuse(Code.BAD_SIGNATURE, signature_error)
         items: list[ProposalItem] = []
         too_large = _refuse(Code.TOO_LARGE, f"a batch under one signature holds at most {limits.ENTRY_BYTES_MAX} bytes")
         weight = 0
         for position, member in enumerate(proposals):
-            item = self._member(member, name)
+            item = self._check_batch_member(member, name)
             if isinstance(item, Refused):
                 return msgspec.structs.replace(item, reasons=tuple(f"proposals[{position}]: {r}" for r in item.reasons))
             items.append(item)
@@ -96,30 +101,30 @@ class Admission:
         return BatchItem(name, signature, tuple(items))
 
     def recheck(self, item: Item) -> str | None:
-        """Check again what another node has accepted. Returns why this node disagrees, or None.
+        """Check again an item that another node has admitted. Return why this node disagrees, or None.
 
         The leader checks items about keys, policy, councils and the cluster itself, so that one bad node cannot make
         itself an admin. All other items were verified on the node that received them.
         """
         match item:
-            case ProposalItem(sent=sent) if self._is_weighty(sent):
-                again: Item | Refused = self.proposal(canonical.parse(sent))
+            case ProposalItem(sent=sent) if self._is_security_sensitive(sent):
+                again: Item | Refused = self.check_proposal(canonical.parse(sent))
             case BatchItem(signer=signer, signature=signature, proposals=members) if any(
-                self._is_weighty(member.sent) for member in members
+                self._is_security_sensitive(member.sent) for member in members
             ):
                 documents = [canonical.parse(member.sent) for member in members]
-                again = self.batch({"proposals": documents, "signer": signer, "signature": signature})
+                again = self.check_batch({"proposals": documents, "signer": signer, "signature": signature})
             case _:
                 return None
         return None if again == item else "its signatures or rights do not verify at the leader"
 
-    def _is_weighty(self, sent: bytes) -> bool:
+    def _is_security_sensitive(self, sent: bytes) -> bool:
         proposal = decode(sent)
         transition = self._machine.chart.of(proposal.project).resolve(proposal.transition)
-        return proposal.project == CLUSTER or (transition is not None and transition.region in _WEIGHTY)
+        return proposal.project == CLUSTER or (transition is not None and transition.region in _SENSITIVE_REGIONS)
 
-    def fact(self, document: Any) -> FactItem | Refused:
-        """Check one fact, signed by a provider."""
+    def check_fact(self, document: Any) -> FactItem | Refused:
+        """Check the form, signature and rights of a fact from a provider. Return its item for the log, or a refusal."""
         if not isinstance(document, dict):
             return _refuse(Code.MALFORMED, "a fact is a JSON object")
         sent = to_sent(document)
@@ -136,9 +141,11 @@ class Admission:
         identity = self._machine.registry.identity(provider)
         if identity is None:
             return _refuse(Code.UNKNOWN_SIGNER, f"{provider[:120]} is not registered, or revoked")
-        fault = self._signature_fault(provider, partial(signing.fact_preimage, document), fact.signature, "this fact")
-        if fault is not None:
-            return _refuse(Code.BAD_SIGNATURE, fault)
+        signature_error = self._find_signature_error(
+            provider, partial(signing.fact_preimage, document), fact.signature, "this fact"
+        )
+        if signature_error is not None:
+            return _refuse(Code.BAD_SIGNATURE, signature_error)
         if not {f"provider:{fact.kind}", "provider:*"} & set(identity.roles):
             return _refuse(
                 Code.NOT_AUTHORISED, f"needs the role provider:{fact.kind}; held: {', '.join(identity.roles)}"
@@ -148,19 +155,25 @@ class Admission:
             return _refuse(Code.NOT_AUTHORISED, reason)
         return FactItem(sent)
 
-    def _signature_fault(self, signer: str, covered: Callable[[str], bytes], signature: str, what: str) -> str | None:
-        """Why a signature does not count here, or None. ``covered`` gives the signed bytes for a cluster id."""
-        if _verified(signer, covered(self._cluster_id), signature):
+    def _find_signature_error(
+        self, signer: str, preimage_for: Callable[[str], bytes], signature: str, subject: str
+    ) -> str | None:
+        """Return why a signature is not valid in this cluster, or None if it is.
+
+        ``preimage_for`` returns the signed bytes for a cluster id, and ``subject`` names what was signed in the
+        message.
+        """
+        if _is_valid_signature(signer, preimage_for(self._cluster_id), signature):
             return None
         for other in self.earlier:
-            if _verified(signer, covered(other), signature):
+            if _is_valid_signature(signer, preimage_for(other), signature):
                 return (
                     f"this is signed for {other}, which was restored as {self._cluster_id}: sign it for that id, with "
                     "the same key and the same idem_key"
                 )
-        return f"the signature is not {signer[:120]}'s over {what}"
+        return f"the signature is not {signer[:120]}'s over {subject}"
 
-    def _read(self, document: Any) -> tuple[bytes, Proposal, Normal]:
+    def _parse_proposal(self, document: Any) -> tuple[bytes, Proposal, Normal]:
         if not isinstance(document, dict):
             raise Malformed("a proposal is a JSON object")
         try:
@@ -174,33 +187,33 @@ class Admission:
         sent = to_sent(document)
         return sent, proposal, read(sent, trusting)
 
-    def _member(self, document: Any, signer: str) -> ProposalItem | Refused:
+    def _check_batch_member(self, document: Any, signer: str) -> ProposalItem | Refused:
         try:
             canonical.check(document, "proposal")
-            sent, proposal, form = self._read(document)
+            sent, proposal, form = self._parse_proposal(document)
         except Malformed as error:
             return _refuse(error.code, error.reason)
         if form.signer != signer or proposal.signature is not None:
             return _refuse(Code.MALFORMED, "signer is the batch's signer, and signature is left out", form)
         if self._machine.registry.identity(signer) is None:
-            return _unknown(form)
-        return self._entitled(form, False) or self._item(sent, form, False)
+            return _refuse_unknown_signer(form)
+        return self._check_rights(form, False) or self._build_item(sent, form, False)
 
-    def _unsigned(self, proposal: Proposal, form: Normal) -> Refused | None:
+    def _check_signer(self, proposal: Proposal, form: Normal) -> Refused | None:
         """Refuse a proposal that lacks a signature, or whose signer is not registered.
 
         In an insecure cluster, signers that were never registered may leave the signature out.
         """
         registry = self._machine.registry
         if proposal.signature is not None:
-            return _unknown(form) if registry.identity(form.signer) is None else None
+            return _refuse_unknown_signer(form) if registry.identity(form.signer) is None else None
         if self._insecure and form.signer not in registry.cluster.identities.entries:
             return None
         return _refuse(Code.UNSIGNED, UNSIGNED, form)
 
-    def _entitled(self, form: Normal, trusted: bool) -> Refused | None:
+    def _check_rights(self, form: Normal, trusted: bool) -> Refused | None:
         transition = self._machine.chart.of(form.project).resolve(form.transition)
-        roles = ("proposer:*",) if trusted else self._roles(form)
+        roles = ("proposer:*",) if trusted else self._get_signer_roles(form)
         if form.idem_key.startswith(RESERVED_KEYS) and "node" not in roles:
             return _refuse(
                 Code.IDEM_KEY_RESERVED, f"keys beginning {', '.join(RESERVED_KEYS)} belong to the nodes", form
@@ -210,31 +223,36 @@ class Admission:
         lacking = may_sign(transition, roles, on_behalf=form.principal != form.signer)
         return None if lacking is None else _refuse(Code.NOT_AUTHORISED, lacking, form, transition)
 
-    def _roles(self, form: Normal) -> tuple[str, ...]:
+    def _get_signer_roles(self, form: Normal) -> tuple[str, ...]:
         identity = self._machine.registry.identity(form.signer)
         if identity is None:
             return ()
         return identity.roles if not identity.projects or form.project in identity.projects else ()
 
-    def _item(self, sent: bytes, form: Normal, trusted: bool) -> ProposalItem:
+    def _build_item(self, sent: bytes, form: Normal, trusted: bool) -> ProposalItem:
         transition = self._machine.chart.of(form.project).resolve(form.transition)
         name = "" if transition is None else transition.name
         votes = votes_in(name, form.inputs, self._cluster_id, form.project)
-        voters = {principal.normalise(voter) for voter, preimage, text in votes if _verified(voter, preimage, text)}
+        voters = {
+            principal.normalise(voter) for voter, preimage, text in votes if _is_valid_signature(voter, preimage, text)
+        }
         return ProposalItem(sent, trusted, tuple(sorted(voters)))
 
 
-def _verified(signer: str, preimage: bytes, signature: str) -> bool:
+def _is_valid_signature(signer: str, preimage: bytes, signature: str) -> bool:
     key = principal.key_of(signer)
     return key is not None and signing.verify(key, preimage, signature)
 
 
-def _lacks_signature(document: Any, by: str) -> bool:
-    """Whether it names somebody who has not signed it. That comes first: what else is wrong matters only to them."""
-    return isinstance(document, dict) and by in document and document.get("signature") is None
+def _lacks_signature(document: Any, signer_field: str) -> bool:
+    """Return whether the document names a signer in the field ``signer_field`` but has no signature.
+
+    This is reported before any other error, because the others matter only to a caller that can sign.
+    """
+    return isinstance(document, dict) and signer_field in document and document.get("signature") is None
 
 
-def _unknown(form: Normal) -> Refused:
+def _refuse_unknown_signer(form: Normal) -> Refused:
     return _refuse(Code.UNKNOWN_SIGNER, f"{form.signer[:120]} is not registered, or revoked", form)
 
 

@@ -15,17 +15,17 @@ from contextlib import asynccontextmanager
 from itertools import count
 from typing import NamedTuple
 
-from cluster.proposals.ranks import Ranks
+from cluster.proposals.ranks import FairRanks
 from cluster.runtime.clock import Clock, done_by
 from swoosh.outcome import Code, Unavailable, not_admitted
 
 RUNNING_BYTES_MAX = 128 << 10
-"""About 256 proposals, enough to fill the next log entry while one is committed. A larger batch runs alone."""
+"""This is about 256 proposals, enough to fill the next log entry while one is committed. A larger batch runs alone."""
 WAITING_MAX, WAITING_BYTES_MAX = 1_024, 64 << 20
 
 
-class _Batch(NamedTuple):
-    """A batch that waits. ``verdict`` becomes None when it may start, or else its refusal."""
+class _WaitingBatch(NamedTuple):
+    """A batch of proposals that waits to be parsed. ``verdict`` gets None when it may start, or else a refusal."""
 
     rank: int
     arrival: int
@@ -35,13 +35,13 @@ class _Batch(NamedTuple):
 
 
 class BatchLimit:
-    """The batches of one node."""
+    """Limits the bytes of batches that a node processes at once, and queues the other batches fairly."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._waiting: list[_Batch] = []
+        self._waiting: list[_WaitingBatch] = []
         """Sorted by rank, and then by arrival."""
-        self._ranks, self._arrivals = Ranks(), count()
+        self._ranks, self._arrivals = FairRanks(), count()
         self._running_bytes = self._waiting_bytes = 0
         self._is_start_scheduled = False
 
@@ -49,15 +49,15 @@ class BatchLimit:
     async def slot(self, caller: str, size: int, deadline: float) -> AsyncIterator[Unavailable | None]:
         """Wait until a batch of ``size`` bytes may start, and count it while the block runs.
 
-        Yields None, or the refusal if too much waits or ``deadline`` (monotonic seconds) has passed first.
+        The context's value is None, or a refusal if too much waits or ``deadline`` (monotonic seconds) passes first.
         """
         verdict: asyncio.Future[Unavailable | None] = asyncio.get_running_loop().create_future()
-        batch = _Batch(self._ranks.join(caller), next(self._arrivals), caller, size, verdict)
+        batch = _WaitingBatch(self._ranks.join(caller), next(self._arrivals), caller, size, verdict)
         insort(self._waiting, batch)
         self._waiting_bytes += batch.size
         self._start_next()
         while len(self._waiting) > WAITING_MAX or self._waiting_bytes > WAITING_BYTES_MAX:
-            last = self._waiting[-1]  # it is of the caller that has sent most
+            last = self._waiting[-1]  # it belongs to the caller that has sent the most
             self._refuse(last, "too many batches wait on this node already")
         try:
             if not await done_by(self._clock, deadline, verdict):
@@ -71,14 +71,16 @@ class BatchLimit:
             self._start_next()
 
     def _start_next(self) -> None:
-        """Start the first batch if it fits. At most one starts in each iteration of the event loop, so that other
-        requests are read in between."""
+        """Start the first waiting batch if it fits into the limit.
+
+        At most one starts in each iteration of the event loop, so that other requests are read in between.
+        """
         if self._is_start_scheduled or not self._waiting:
             return
         first = self._waiting[0]
         if self._running_bytes and self._running_bytes + first.size > RUNNING_BYTES_MAX:
             return
-        self._ranks.serve(first.rank)
+        self._ranks.on_served(first.rank)
         self._remove(first)
         self._running_bytes += first.size
         first.verdict.set_result(None)
@@ -89,11 +91,11 @@ class BatchLimit:
         self._is_start_scheduled = False
         self._start_next()
 
-    def _refuse(self, batch: _Batch, reason: str) -> None:
+    def _refuse(self, batch: _WaitingBatch, reason: str) -> None:
         self._remove(batch)
         batch.verdict.set_result(not_admitted(Code.OVERLOADED, f"{reason}; send fewer or smaller batches at a time"))
 
-    def _remove(self, batch: _Batch) -> None:
+    def _remove(self, batch: _WaitingBatch) -> None:
         del self._waiting[bisect_left(self._waiting, batch)]
         self._ranks.leave(batch.caller)
         self._waiting_bytes -= batch.size

@@ -27,48 +27,52 @@ GUARD = "chart_supported"
 _DIGITS = 12
 
 
-def lacking(machine: Machine) -> str | None:
-    """Why this build may not apply the next entries, or None."""
+def describe_missing_chart(machine: Machine) -> str | None:
+    """Return a message if this build lacks the active statechart and so may not apply entries, and otherwise None."""
     needed = machine.lacking
     return None if needed is None else f"in force is chart {needed}, this build has {machine.build.hash}"
 
 
-def announced(chart: Chart) -> str:
-    """The charts of a build, as announced to peers: the first digits of each hash, newest first, as many as fit.
+def encode_supported_charts(chart: Chart) -> str:
+    """Encode a build's statecharts for its peers: the first digits of each hash, newest first, as many as fit.
 
     The text goes into `Hello.reducer_version`. The first release fills that with "1", and refuses a hello with more
     members than it knows.
     """
-    return " ".join(_short(each.hash) for each in chart.every()[: NAME_MAX // (_DIGITS + 1)])
+    return " ".join(_shorten_hash(each.hash) for each in chart.every()[: NAME_MAX // (_DIGITS + 1)])
 
 
-def supports(hello: Hello, chart_hash: str) -> bool:
-    """Whether a member's build has this chart. A node of the first release names its only one in `chart_hash`."""
-    return hello.chart_hash == chart_hash or _short(chart_hash) in hello.reducer_version.split()
+def supports_chart(hello: Hello, chart_hash: str) -> bool:
+    """Return whether a member's build has this statechart.
+
+    A node of the first release has only one, and names it in `chart_hash`.
+    """
+    return hello.chart_hash == chart_hash or _shorten_hash(chart_hash) in hello.reducer_version.split()
 
 
-def _short(chart_hash: str) -> str:
+def _shorten_hash(chart_hash: str) -> str:
     return chart_hash.removeprefix(PREFIX)[:_DIGITS]
 
 
 class Objection(NamedTuple):
-    """Why a leader keeps an item out of the log, and the name under which the refusal is reported."""
+    """The reason why the leader keeps an item out of the log, and the guard name under which it reports the refusal."""
 
     guard: str
     reason: str
 
 
-def objection(item: Item, machine: Machine, builds: Callable[[], Mapping[str, Hello | None]]) -> Objection | None:
-    """Why this item must not enter the log now: it activates a chart that some member lacks, or that lacks a phase.
-    None if it may.
+def find_chart_objection(
+    item: Item, machine: Machine, builds: Callable[[], Mapping[str, Hello | None]]
+) -> Objection | None:
+    """Return an objection if the item activates a statechart that some member lacks or that drops a phase, else None.
 
     ``builds`` returns what each member reported about its build, or None for a member that is out of reach.
     """
-    for transition, inputs in commands_in(item, machine.chart):
+    for transition, inputs in extract_cluster_commands(item, machine.chart):
         if transition != ACTIVATION:
             continue
         named = str(inputs.get("chart_hash"))
-        without = sorted(node for node, hello in builds().items() if hello is None or not supports(hello, named))
+        without = sorted(node for node, hello in builds().items() if hello is None or not supports_chart(hello, named))
         if without:
             return Objection(
                 GUARD, f"{', '.join(without)} did not report to support chart {named}; upgrade there first"
@@ -81,8 +85,8 @@ def objection(item: Item, machine: Machine, builds: Callable[[], Mapping[str, He
     return None
 
 
-def objected(judged: Sequence[ItemOutcome], objection: Objection) -> tuple[ItemOutcome, ...]:
-    """The same outcomes, with a refusal in place of each new acceptance."""
+def apply_objection(judged: Sequence[ItemOutcome], objection: Objection) -> tuple[ItemOutcome, ...]:
+    """Return the outcomes with each new acceptance replaced by a refusal that gives the objection's reason."""
     return tuple(
         Refused(
             Code.GUARD_REJECTED,
@@ -99,9 +103,11 @@ def objected(judged: Sequence[ItemOutcome], objection: Objection) -> tuple[ItemO
     )
 
 
-def commands_in(item: Item, chart: Chart) -> Iterator[tuple[str, Mapping[str, Any]]]:
-    """Transition and inputs of an item's proposals on ``@cluster``. Sent bytes are canonical, so a search finds the
-    project in them."""
+def extract_cluster_commands(item: Item, chart: Chart) -> Iterator[tuple[str, Mapping[str, Any]]]:
+    """Yield the transition and the inputs of each proposal on ``@cluster`` in an item.
+
+    Sent bytes are canonical, so a plain search for the project's name rules out most proposals without decoding them.
+    """
     match item:
         case ProposalItem(sent=sent) if CLUSTER.encode() in sent:
             proposal = decode(sent)
@@ -110,6 +116,6 @@ def commands_in(item: Item, chart: Chart) -> Iterator[tuple[str, Mapping[str, An
                 yield transition.name, proposal.inputs or {}
         case BatchItem(proposals=proposals):
             for member in proposals:
-                yield from commands_in(member, chart)
+                yield from extract_cluster_commands(member, chart)
         case _:
             pass

@@ -28,55 +28,65 @@ MAKING_ROOM = frozenset(
 _log = structlog.get_logger(__name__)
 
 
-class Disk:
-    """The state of one node's disk. Call ``look`` regularly; the properties use what it read last.
+class DiskMonitor:
+    """Tells whether a node's disk is stalled or nearly full. Call ``refresh`` regularly to update the free space.
 
     Args:
         stalled_s: returns the seconds for which consensus has been waiting for a sync, or None.
         free: returns the number of free bytes.
-        least: below this many free bytes, nothing is admitted.
-        patience: a sync may take this many seconds before requests are refused.
+        min_free_bytes: below this many free bytes, only steps that make room are admitted.
+        stall_timeout: a sync may take this many seconds before requests are refused.
     """
 
     def __init__(
-        self, stalled_s: Callable[[], float | None], free: Callable[[], int], *, least: int, patience: float
+        self,
+        stalled_s: Callable[[], float | None],
+        free: Callable[[], int],
+        *,
+        min_free_bytes: int,
+        stall_timeout: float,
     ) -> None:
-        self._stalled_s, self._free, self._least, self._patience = stalled_s, free, least, patience
+        self._stalled_s, self._free, self._min_free_bytes, self._stall_timeout = (
+            stalled_s,
+            free,
+            min_free_bytes,
+            stall_timeout,
+        )
         self.free_bytes = free()
 
-    def look(self) -> None:
-        """Read how many bytes are free."""
+    def refresh(self) -> None:
+        """Read how many bytes are free, and log when the space becomes low or recovers."""
         was_low, self.free_bytes = self.is_low, self._free()
         if self.is_low and not was_low:
-            _log.error("disk low", free_mib=self.free_bytes // MIB, least_mib=self._least // MIB)
+            _log.error("disk low", free_mib=self.free_bytes // MIB, least_mib=self._min_free_bytes // MIB)
         elif was_low and not self.is_low:
             _log.info("disk no longer low", free_mib=self.free_bytes // MIB)
 
     @property
     def is_low(self) -> bool:
         """Whether less space is free than configured."""
-        return self.free_bytes < self._least
+        return self.free_bytes < self._min_free_bytes
 
     @property
     def is_stalled(self) -> bool:
         """Whether a sync takes so long that requests should not wait for it."""
-        return (self._stalled_s() or 0.0) >= self._patience
+        return (self._stalled_s() or 0.0) >= self._stall_timeout
 
     @property
-    def trouble(self) -> str | None:
+    def problem(self) -> str | None:
         """What is wrong with the disk now, or None."""
         stalled_s = self._stalled_s()
         if stalled_s is not None and stalled_s >= NOTICED_SECONDS:
             return f"stalled: disk; a sync has taken {stalled_s:.1f} s so far"
         if self.is_low:
-            return f"low disk space: {self.free_bytes // MIB} MiB free, {self._least // MIB} MiB are needed"
+            return f"low disk space: {self.free_bytes // MIB} MiB free, {self._min_free_bytes // MIB} MiB are needed"
         return None
 
-    def refusal(self, items: Sequence[Item] = ()) -> Unavailable | None:
-        """The refusal for new proposals, or None if they may enter."""
+    def check_admission(self, items: Sequence[Item] = ()) -> Unavailable | None:
+        """Return a refusal if the disk is stalled or too full for these items, and otherwise None."""
         if not self.is_stalled and (not self.is_low or (items and all(map(_makes_room, items)))):
             return None
-        return not_admitted(Code.DISK_SLOW if self.is_stalled else Code.DISK_LOW, self.trouble or "")
+        return not_admitted(Code.DISK_SLOW if self.is_stalled else Code.DISK_LOW, self.problem or "")
 
 
 def _makes_room(item: Item) -> bool:

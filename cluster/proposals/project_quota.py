@@ -28,43 +28,46 @@ class ProjectQuota:
     """Counts the projects that each canonical principal created.
 
     Args:
-        chart: says, with the released ones, which transitions create a project.
+        chart: the statechart; it and its released versions say which transitions create a project.
         first_records: the first WAL record of every project, as stored.
-        most: how many projects one signer may create; 0 means unlimited. It may be set anew.
+        limit: how many projects one signer may create; 0 means unlimited. It may be changed later.
 
     Raises:
         Corrupt: a stored record does not decode.
     """
 
-    def __init__(self, chart: Chart, first_records: Iterable[bytes], most: int) -> None:
+    def __init__(self, chart: Chart, first_records: Iterable[bytes], limit: int) -> None:
         self._creating = frozenset(row.name for each in chart.every() for row in each.transitions() if row.creates)
-        self.most = most
-        self._held = Counter(self.of(map(_decode, first_records)))
+        self.limit = limit
+        self._created = Counter(self.list_creators(map(_decode_first_record, first_records)))
 
     def on_applied(self, applied: Applied) -> None:
         """Count the projects that an entry created."""
-        self._held.update(self.of(record for record, _ in applied.records))
+        self._created.update(self.list_creators(record for record, _ in applied.records))
 
-    def of(self, records: Iterable[WalRecord | FirstRecord]) -> list[str]:
-        """The creators among these records, one name for each project created."""
+    def list_creators(self, records: Iterable[WalRecord | FirstRecord]) -> list[str]:
+        """Return the creator of each project that one of these records has created."""
         created = (record for record in records if record.seq == 1 and record.transition_name in self._creating)
         return [record.on_behalf_of or record.signer for record in created]
 
-    def excess(self, trial: Layer, in_flight: Counter[str]) -> str | None:
-        """Why ``trial`` would create too many projects, on top of those committed and in flight, or None."""
-        created = self.of(step.record for step in trial.steps)
+    def find_excess(self, trial: Layer, in_flight: Counter[str]) -> str | None:
+        """Return a message if ``trial`` would exceed a signer's limit of projects, and otherwise None.
+
+        Projects that are committed or in flight count towards the limit.
+        """
+        created = self.list_creators(step.record for step in trial.steps)
         for signer, more in Counter(created).items() if created else ():
-            held = self._held[signer] + in_flight[signer]
+            existing = self._created[signer] + in_flight[signer]
             identity = trial.registry.identity(signer)
-            if 0 < self.most < held + more and not (identity is not None and "node" in identity.roles):
+            if 0 < self.limit < existing + more and not (identity is not None and "node" in identity.roles):
                 return (
-                    f"{signer[:120]} has created {held} projects and would create {more} more; "
-                    f"one signer may create {self.most}"
+                    f"{signer[:120]} has created {existing} projects and would create {more} more; "
+                    f"one signer may create {self.limit}"
                 )
         return None
 
 
-def _decode(data: bytes) -> FirstRecord:
+def _decode_first_record(data: bytes) -> FirstRecord:
     try:
         return msgspec.json.decode(data, type=FirstRecord)
     except UNREADABLE as error:

@@ -1,4 +1,4 @@
-"""The leader's queue of items that wait to enter the log, and of callers that wait for their answers.
+"""Queues the items that wait on the leader to enter the log, and answers their callers.
 
 While one entry is in flight, new items collect and form the next entry (group commit). Each item is reduced
 on pending state *before* it is appended:
@@ -34,9 +34,9 @@ from functools import partial
 from itertools import count
 from typing import Any
 
-from cluster.proposals.chart_support import Objection, objected
+from cluster.proposals.chart_support import Objection, apply_objection
 from cluster.proposals.project_quota import ProjectQuota
-from cluster.proposals.ranks import Ranks, caller
+from cluster.proposals.ranks import FairRanks, caller_of
 from cluster.proposals.wait_estimate import WaitEstimate
 from cluster.raft.driver import Fate, NoQuorum, NotLeader, Raft
 from cluster.runtime.clock import Clock, Handle
@@ -62,11 +62,12 @@ from swoosh.reducer import Place
 QUEUE_ITEMS_MAX = 8_192
 QUEUE_BYTES_MAX = 64 << 20
 SECONDS_EACH = 0.004
-"""What an item is expected to take while the queue is short."""
+"""The expected time per item while the queue is short."""
 CLOCKS_SECONDS = 0.05
 """How long a check of the clocks is trusted when items are queued. Consensus checks again before each entry."""
 JUDGED_MAX = 128
-"""Proposals and facts judged in one tick, about 30 ms. A batch is one item and is judged as a whole."""
+"""At most this many proposals and facts are judged in one tick, which takes about 30 ms. A batch is one item and is
+judged as a whole."""
 FILL_SECONDS_MAX = 0.05
 """An entry is put off for unread requests only until its first item has waited this long. They may bring no items."""
 
@@ -77,10 +78,11 @@ LIGHT_CALLER_SECONDS = 10.0
 
 
 @dataclass(slots=True, eq=False)
-class Ticket:
-    """One queued item, and the callback for its answers (one per proposal or fact in it).
+class QueueTicket:
+    """An item in the leader's queue, and the callback for its answers (one per proposal or fact in it).
 
-    ``in_flight``: it may still be applied, by its own entry or by that of an earlier proposal with the same key.
+    ``in_flight`` means that the item may still be applied, by its own entry or by that of an earlier proposal with the
+    same idempotency key.
     """
 
     item: Item
@@ -90,47 +92,47 @@ class Ticket:
     dry_run: bool
     since: float
     ahead: int
-    """About how many were to be served before it."""
-    told: Callable[[Sequence[Answer]], None]
+    """The approximate number of items that were ahead of this one when it was queued."""
+    on_answers: Callable[[Sequence[Answer]], None]
     timer: Handle | None = None
     in_flight: bool = False
     is_answered: bool = False
 
     @property
     def size(self) -> int:
-        """The number of answers it needs."""
+        """The number of answers that the item needs, which is one per proposal or fact."""
         return answer_count(self.item)
 
-    def settle(self, answers: Sequence[Answer]) -> None:
+    def set_answers(self, answers: Sequence[Answer]) -> None:
         """Pass the answers to the callback, unless it was called already."""
         if self.is_answered:
             return
         self.is_answered = True
         if self.timer is not None:
             self.timer.cancel()
-        self.told(answers)
+        self.on_answers(answers)
 
-    def settle_all(self, answer: Answer) -> None:
-        """Give the same answer for everything in the item."""
-        self.settle((answer,) * self.size)
+    def answer_all_with(self, answer: Answer) -> None:
+        """Give the same answer for every proposal or fact in the item."""
+        self.set_answers((answer,) * self.size)
 
     def expire(self) -> None:
-        """Answer at the deadline."""
+        """Answer an item whose deadline has passed: "unknown" if it is in flight, and otherwise "not admitted"."""
         if self.in_flight:
-            self.settle_all(unknown("the deadline passed while an entry with this key was on its way"))
+            self.answer_all_with(unknown("the deadline passed while an entry with this key was on its way"))
         else:
-            self.settle_all(not_admitted(Code.OVERLOADED, "the deadline passed before the item could be appended"))
+            self.answer_all_with(not_admitted(Code.OVERLOADED, "the deadline passed before the item could be appended"))
 
 
-Verdict = tuple[Ticket, tuple[ItemOutcome, ...]]
+UnconfirmedOutcomes = tuple[QueueTicket, tuple[ItemOutcome, ...]]
 
 
-class Proposals:
-    """The queue of one node. Items are taken from it only while the node leads.
+class ProposalQueue:
+    """Queues proposals and facts on the leader, judges them, and groups the accepted ones into log entries.
 
     Args:
         spawn: runs a coroutine in the background; its owner cancels it at shutdown.
-        objection: why this leader keeps an item out of the log, whatever the machine would decide; None for most items.
+        objection: returns why this leader keeps an item out of the log, whatever the machine would decide, or None.
     """
 
     def __init__(
@@ -147,87 +149,92 @@ class Proposals:
         self._quota = quota
         self._clock = clock
         self._spawn, self._objection = spawn, objection
-        self._queue: list[tuple[int, int, Ticket]] = []
+        self._queue: list[tuple[int, int, QueueTicket]] = []
         """A heap, by rank and then by arrival."""
-        self._ranks, self._numbers = Ranks(), count()
+        self._ranks, self._numbers = FairRanks(), count()
         self._queued_bytes = self._queued_proposals = 0
-        self._moved_at = float("-inf")
-        """When an item was last taken from the queue, or found it empty."""
+        self._advanced_at = float("-inf")
+        """When an item was last taken from the queue, or was added to an empty queue."""
         self._overtaken_at = float("-inf")
         """When a light caller last went ahead of a long queue."""
         self._unread_requests = 0
         self._wait_estimate = WaitEstimate(clock, SECONDS_EACH)
         self._clocks_good_at = float("-inf")
         self._appended: tuple[int, int, Callable[[Fate, object], None]] = (0, 0, lambda fate, applied: None)
-        """Index and term of the newest entry that was made here, and how to answer it."""
+        """The index and term of the newest entry that was made here, and the function that answers its callers."""
         self._notes: deque[tuple[Note, Callable[[bool], None]]] = deque()
 
     async def submit(self, items: Sequence[Item], deadline: float, *, dry_run: bool) -> list[Answer]:
         """Queue items and wait until ``deadline`` (monotonic seconds) for one answer per proposal or fact."""
         answers: list[EagerFuture[Sequence[Answer]]] = [EagerFuture() for _ in items]
-        refusal = self.put(items, deadline, [partial(_set, each) for each in answers], dry_run=dry_run)
+        refusal = self.enqueue(items, deadline, [partial(_resolve_future, each) for each in answers], dry_run=dry_run)
         if refusal is not None:
             return [refusal] * sum(map(answer_count, items))
         return [answer for each in answers for answer in await each]
 
-    def put(
+    def enqueue(
         self,
         items: Sequence[Item],
         deadline: float,
-        told: Sequence[Callable[[Sequence[Answer]], None]],
+        callbacks: Sequence[Callable[[Sequence[Answer]], None]],
         *,
         dry_run: bool = False,
     ) -> Unavailable | None:
-        """Queue items. ``told`` has a function for each, which is called once with the item's answers, from within a
-        tick of consensus: it must not raise. Returns why nothing was queued, or None."""
+        """Queue items without waiting. Return a refusal if nothing was queued, and otherwise None.
+
+        ``callbacks`` has a function for each item, which is called once with the item's answers. It runs within a tick
+        of Raft, so it must not raise.
+        """
         now = self._clock.monotonic()
         if now - self._clocks_good_at >= CLOCKS_SECONDS:
-            trouble = self._raft.clock_trouble
-            if trouble is None:
+            problem = self._raft.clock_trouble
+            if problem is None:
                 self._clocks_good_at = now
             else:
-                self.refuse_queued(trouble, Code.CLOCK, but=self._accepts_clocks)
-                if dry_run or not all(map(self._accepts_clocks, items)):
-                    return not_admitted(Code.CLOCK, trouble)
-        whose = caller(items[0])  # one for all, because later items may build on earlier ones
-        refusal = self.overload(whose)
+                self.refuse_queued(problem, Code.CLOCK, keep=self._is_clock_acceptance)
+                if dry_run or not all(map(self._is_clock_acceptance, items)):
+                    return not_admitted(Code.CLOCK, problem)
+        signer = caller_of(items[0])  # one for all, because later items may build on earlier ones
+        refusal = self.check_overload(signer)
         if refusal is not None:
             return refusal
         weights = list(map(log_entry.weight, items))
-        refusal = self._make_room(len(items), sum(weights), self._ranks.next(whose))
+        refusal = self._make_room(len(items), sum(weights), self._ranks.next_rank(signer))
         if refusal is not None:
             return refusal
         if not self._queue:
-            self._moved_at = now
-        for item, weight, tell in zip(items, weights, told, strict=True):
+            self._advanced_at = now
+        for item, weight, callback in zip(items, weights, callbacks, strict=True):
             is_long = self._queued_proposals >= SHORT_ENTRY_MAX
-            ticket = Ticket(item, whose, weight, deadline, dry_run, now, self._ahead(whose), tell)
+            ticket = QueueTicket(item, signer, weight, deadline, dry_run, now, self._count_ahead(signer), callback)
             ticket.timer = self._clock.call_later(max(deadline - now, 0.0), ticket.expire)
-            if self._add(ticket) < self._ranks.turn and is_long:
+            if self._push(ticket) < self._ranks.current_round and is_long:
                 self._overtaken_at = now
-        if not self._is_filling():
+        if not self._should_wait_for_more():
             self._raft.kick()
         return None
 
-    def expect(self, requests: int) -> None:
-        """Note how many requests have reached this node, are still unread, and will probably bring items."""
+    def set_unread_requests(self, requests: int) -> None:
+        """Record how many requests have reached this node, are still unread, and will probably bring items."""
         self._unread_requests = requests
-        if self._queue and not self._is_filling():
+        if self._queue and not self._should_wait_for_more():
             self._raft.kick()
 
-    def overload(self, caller: str) -> Unavailable | None:
-        """Why nothing more of this caller is queued now, or None. Cheap, so that it can be asked before a request is
-        read."""
-        while self._queue and self._queue[0][-1].is_answered:
-            self._take()
-        return self._wait_estimate.refusal(self._ahead(caller), self._moved_at) if self._queue else None
+    def check_overload(self, caller: str) -> Unavailable | None:
+        """Return a refusal if another item of this caller would wait too long, and otherwise None.
 
-    def _ahead(self, caller: str) -> int:
-        """About how many would be served before another item of this caller."""
-        return min(len(self._queue), self._ranks.ahead(caller))
+        The check is cheap, so that it can be made before a request is read.
+        """
+        while self._queue and self._queue[0][-1].is_answered:
+            self._pop()
+        return self._wait_estimate.check_overload(self._count_ahead(caller), self._advanced_at) if self._queue else None
+
+    def _count_ahead(self, caller: str) -> int:
+        """Estimate how many items would be served before another item of this caller."""
+        return min(len(self._queue), self._ranks.count_ahead(caller))
 
     def _make_room(self, items: int, weight: int, rank: int) -> Unavailable | None:
-        """Refuse items of a higher rank until the new items fit into the queue. Returns why they do not, or None."""
+        """Evict items of a higher rank until the new items fit into the queue. Return a refusal if they cannot fit."""
         while len(self._queue) + items > QUEUE_ITEMS_MAX or self._queued_bytes + weight > QUEUE_BYTES_MAX:
             full = f"{len(self._queue)} items of {self._queued_bytes} bytes wait already"
             last = max(self._queue, default=None)
@@ -235,12 +242,12 @@ class Proposals:
                 return not_admitted(Code.OVERLOADED, full)
             self._queue.remove(last)
             heapq.heapify(self._queue)
-            self._left(last[-1])
-            last[-1].settle_all(not_admitted(Code.OVERLOADED, f"{full}, most of them before this one"))
+            self._on_removed(last[-1])
+            last[-1].answer_all_with(not_admitted(Code.OVERLOADED, f"{full}, most of them before this one"))
         return None
 
-    def _add(self, ticket: Ticket) -> int:
-        """Queue a ticket, and return its rank."""
+    def _push(self, ticket: QueueTicket) -> int:
+        """Add an item to the queue, and return its rank."""
         size = ticket.size
         rank = self._ranks.join(ticket.caller, is_large=size > 1)
         heapq.heappush(self._queue, (rank, next(self._numbers), ticket))
@@ -248,65 +255,75 @@ class Proposals:
         self._queued_proposals += size
         return rank
 
-    def _left(self, ticket: Ticket) -> None:
+    def _on_removed(self, ticket: QueueTicket) -> None:
         self._ranks.leave(ticket.caller)
         self._queued_bytes -= ticket.weight
         self._queued_proposals -= ticket.size
 
-    def note(self, note: Note, done: Callable[[bool], None]) -> None:
-        """Add a note to the next entry, even if nothing else waits. ``done`` is called with True if this leader knows
-        that the note was committed."""
+    def enqueue_note(self, note: Note, done: Callable[[bool], None]) -> None:
+        """Add a note to the next log entry, even if nothing else waits.
+
+        ``done`` is called with True if this leader knows that the note was committed, and otherwise with False.
+        """
         self._notes.append((note, done))
         self._raft.kick()
 
     def drop_notes(self) -> None:
-        """Drop all notes: this node does not lead, so it may not write them to the log."""
+        """Drop all queued notes, because this node is not the leader and may not write them to the log."""
         notes, self._notes = self._notes, deque()
         for _, done in notes:
             done(False)
 
     def refuse_queued(
-        self, reason: str, code: Code = Code.NO_LEADER, but: Callable[[Item], bool] = lambda item: False
+        self, reason: str, code: Code = Code.NO_LEADER, keep: Callable[[Item], bool] = lambda item: False
     ) -> None:
-        """Answer queued items as "not admitted": none was appended, and this node cannot append them now. Those that
-        ``but`` names stay."""
+        """Answer the queued items as "not admitted", because this node cannot append them now.
+
+        Items for which ``keep`` returns True stay in the queue.
+        """
         queued, self._queue = sorted(self._queue), []
         for *_, ticket in queued:
-            self._left(ticket)
+            self._on_removed(ticket)
         for *_, ticket in queued:
-            if but(ticket.item):
-                self._add(ticket)
+            if keep(ticket.item):
+                self._push(ticket)
             else:
-                ticket.settle_all(not_admitted(code, reason))
+                ticket.answer_all_with(not_admitted(code, reason))
 
-    def clocks_being_accepted(self) -> bool:
-        """Whether an admin's order to accept the clocks waits."""
-        return any(self._accepts_clocks(ticket.item) for *_, ticket in self._queue)
+    def has_clock_acceptance(self) -> bool:
+        """Return whether the queue holds an admin's command to accept the clocks as they are."""
+        return any(self._is_clock_acceptance(ticket.item) for *_, ticket in self._queue)
 
-    def _accepts_clocks(self, item: Item) -> bool:
-        """Whether an item is an admin's order to accept the clocks. It may enter a log whose time stands still."""
+    def _is_clock_acceptance(self, item: Item) -> bool:
+        """Return whether an item is an admin's command to accept the clocks, which may be appended despite wrong
+        clocks."""
         if not isinstance(item, ProposalItem) or CLUSTER.encode() not in item.sent:
             return False
         sent = decode(item.sent)
         return log_time.accepts(self._machine.chart, sent.project, sent.transition, sent.inputs)
 
-    def waits(self) -> bool:
-        """Whether `next_entry` has anything to look at."""
+    def has_pending(self) -> bool:
+        """Return whether any items or notes wait for the next log entry."""
         return bool(self._queue or self._notes)
 
     def next_entry(self, term: int, stamp_us: int) -> tuple[bytes, Callable[[Fate, object], None]] | None:
-        """Gather the next entry. None if nothing that waits may enter the log, or more is about to come."""
-        if self._is_filling():  # `put`, `expect` or the timer of consensus brings the next tick
+        """Build the next log entry from the queue, and return it with the callback for its result.
+
+        Return None if nothing that waits may enter the log, or if more items are about to arrive.
+        """
+        if self._should_wait_for_more():  # `enqueue`, `set_unread_requests` or Raft's timer brings the next tick
             return None
         place = Place(self._raft.last_index + 1, term, stamp_us)
         layer = self._machine.pending.open()
         notes, self._notes = self._notes, deque()
         for note, _ in notes:
             layer.judge(place, note)
-        included, outcomes, verdicts = self._gather(layer, place, sum(log_entry.weight(note) for note, _ in notes))
+        included, outcomes, verdicts = self._judge_waiting_items(
+            layer, place, sum(log_entry.weight(note) for note, _ in notes)
+        )
         if not included and not notes:
             if verdicts:
-                self._spawn(self._confirm(verdicts, place))
+                self._spawn(self._confirm_and_answer(verdicts, place))
             if self._queue:
                 self._raft.kick()
             return None
@@ -314,7 +331,7 @@ class Proposals:
         data = log_entry.encode(LogEntry(layer.chart_hash, self._raft.me, term, stamp_us, items))
         self._machine.pending.push(place, data, layer, outcomes)
 
-        settle = partial(_settle, included, verdicts)
+        settle = partial(_answer_entry, included, verdicts)
         self._appended = (place.index, place.term, settle)
 
         def done(fate: Fate, applied: object) -> None:
@@ -324,84 +341,102 @@ class Proposals:
 
         return data, done
 
-    def _is_filling(self) -> bool:
-        """Whether the next entry should wait for unread requests. A single item and a light caller never wait."""
+    def _should_wait_for_more(self) -> bool:
+        """Return whether the next entry should wait for unread requests.
+
+        A single item and a light caller never wait.
+        """
         if len(self._queue) <= 1 or self._queued_proposals >= min(self._unread_requests, self._busy_entry_max()):
             return False
         rank, _, first = self._queue[0]
-        return rank >= self._ranks.turn and self._clock.monotonic() - first.since < FILL_SECONDS_MAX
+        return rank >= self._ranks.current_round and self._clock.monotonic() - first.since < FILL_SECONDS_MAX
 
     def _busy_entry_max(self) -> int:
-        """The size from which an entry takes no more from busy callers."""
+        """Return the number of proposals at which an entry takes no more from busy callers."""
         has_light_callers = self._clock.monotonic() - self._overtaken_at < LIGHT_CALLER_SECONDS
         return SHORT_ENTRY_MAX if has_light_callers else JUDGED_MAX
 
-    def answer(self, applied: Applied) -> None:
-        """Answer those whose entry was just applied. Consensus reports the entry's fate only after this node has also
-        stored the new state, for which callers need not wait: the entry is on the disks of a majority."""
+    def answer_applied(self, applied: Applied) -> None:
+        """Answer the callers whose entry was just applied.
+
+        Raft reports the entry's result only after this node has also stored the new state. Callers need not wait for
+        that, because the entry is on the disks of a majority.
+        """
         index, term, settle = self._appended
         if (index, term) == (applied.position.index, applied.position.term):
             settle(Fate.COMMITTED, applied)
 
-    def _gather(self, layer: Layer, place: Place, weight: int) -> tuple[list[Ticket], list[ItemOutcome], list[Verdict]]:
-        """Judge waiting items by rank, until the entry, which has so many bytes already, is full or the limit of one
-        tick is reached."""
-        included: list[Ticket] = []
+    def _judge_waiting_items(
+        self, layer: Layer, place: Place, weight: int
+    ) -> tuple[list[QueueTicket], list[ItemOutcome], list[UnconfirmedOutcomes]]:
+        """Judge waiting items in the order of their ranks, until the entry is full or the limit of one tick is reached.
+
+        ``weight`` is the number of bytes that the entry already has. Return the items that join the entry, their
+        outcomes, and the outcomes that may be sent only after leadership is confirmed.
+        """
+        included: list[QueueTicket] = []
         outcomes: list[ItemOutcome] = []
-        verdicts: list[Verdict] = []
-        in_flight = Counter(self._quota.of(step.record for step in self._machine.pending.steps()))
+        verdicts: list[UnconfirmedOutcomes] = []
+        in_flight = Counter(self._quota.list_creators(step.record for step in self._machine.pending.steps()))
         size = 0
-        turn, busy_max = self._ranks.turn, self._busy_entry_max()
+        turn, busy_max = self._ranks.current_round, self._busy_entry_max()
         epoch = self._machine.registry.cluster.members.config_epoch
         while self._queue and layer.registry.cluster.members.config_epoch == epoch:  # nothing follows a seal
             rank, _, ticket = self._queue[0]
-            most = busy_max if rank >= turn else JUDGED_MAX
-            if (size and size + ticket.size > most) or (weight and weight + ticket.weight > limits.ENTRY_BYTES_MAX):
+            size_limit = busy_max if rank >= turn else JUDGED_MAX
+            if (size and size + ticket.size > size_limit) or (
+                weight and weight + ticket.weight > limits.ENTRY_BYTES_MAX
+            ):
                 break
-            self._take()
+            self._pop()
             if ticket.is_answered:
                 continue
             size, weight = size + ticket.size, weight + ticket.weight
             objection = self._objection(ticket.item)
-            trial, judged = self._judge(layer, place, ticket.item, in_flight)
+            trial, judged = self._judge_item(layer, place, ticket.item, in_flight)
             if objection is not None:
-                verdicts.append((ticket, objected(judged, objection)))
+                verdicts.append((ticket, apply_objection(judged, objection)))
             elif ticket.dry_run:
                 verdicts.append((ticket, trial.explained(judged)))
             elif any(_changes_state(outcome) for outcome in judged):
                 ticket.in_flight = True
                 layer.absorb(trial)
-                in_flight.update(self._quota.of(step.record for step in trial.steps))
+                in_flight.update(self._quota.list_creators(step.record for step in trial.steps))
                 included.append(ticket)
                 outcomes.extend(judged)
-            elif all(_is_recorded(self._machine, outcome) for outcome in judged):
-                ticket.settle(judged)
+            elif all(_is_recorded_duplicate(self._machine, outcome) for outcome in judged):
+                ticket.set_answers(judged)
             else:
                 ticket.in_flight = any(isinstance(outcome, Accepted) for outcome in judged)
                 verdicts.append((ticket, judged))
         return included, outcomes, verdicts
 
-    def _judge(
+    def _judge_item(
         self, layer: Layer, place: Place, item: Item, in_flight: Counter[str]
     ) -> tuple[Layer, tuple[ItemOutcome, ...]]:
-        """Judge an item on a layer of its own. The layer joins the entry's if the item is accepted."""
+        """Judge an item on a trial layer of the state.
+
+        The caller merges that layer into the entry's if it is accepted.
+        """
         trial = Layer(layer, layer.chart)
         judged = trial.judge(place, item)
-        excess = self._quota.excess(trial, in_flight)
+        excess = self._quota.find_excess(trial, in_flight)
         if excess is not None:  # append none of it; only answers that repeat earlier records still hold
-            judged = tuple(o if _is_recorded(layer, o) else _too_many_projects(layer, o, excess) for o in judged)
+            judged = tuple(
+                o if _is_recorded_duplicate(layer, o) else _refuse_over_quota(layer, o, excess) for o in judged
+            )
         return trial, judged
 
-    def _take(self) -> Ticket:
+    def _pop(self) -> QueueTicket:
         rank, _, ticket = heapq.heappop(self._queue)
-        self._ranks.serve(rank)
-        self._left(ticket)
-        self._moved_at = self._clock.monotonic()
-        self._wait_estimate.on_left(ticket.since, ticket.ahead)
+        self._ranks.on_served(rank)
+        self._on_removed(ticket)
+        self._advanced_at = self._clock.monotonic()
+        self._wait_estimate.record_wait(ticket.since, ticket.ahead)
         return ticket
 
-    async def _confirm(self, verdicts: list[Verdict], place: Place) -> None:
-        """Confirm by a read round the state behind these verdicts, since no entry was appended along with them."""
+    async def _confirm_and_answer(self, verdicts: list[UnconfirmedOutcomes], place: Place) -> None:
+        """Confirm leadership with a read round, and then send outcomes for which no entry was appended."""
         deadline = max(ticket.deadline for ticket, _ in verdicts)
         confirmed = False
         try:
@@ -411,69 +446,73 @@ class Proposals:
         except (NotLeader, NoQuorum):
             pass
         finally:  # also when the node stops meanwhile, so that no caller is left waiting
-            _release(verdicts, confirmed)
+            _send_outcomes(verdicts, confirmed)
 
 
-def _settle(included: list[Ticket], verdicts: list[Verdict], fate: Fate, applied: object) -> None:
-    """Answer everything that was gathered with an entry, once the entry's fate is known.
+def _answer_entry(
+    included: list[QueueTicket], verdicts: list[UnconfirmedOutcomes], fate: Fate, applied: object
+) -> None:
+    """Answer all items that were judged for a log entry, once it is known whether the entry was committed.
 
-    The items in the entry share its fate; its commit confirms the verdicts on the others.
+    The items in the entry share its result. Its commit also confirms the outcomes of the other items.
     """
     if fate is Fate.COMMITTED and isinstance(applied, Applied):
         outcomes = iter(applied.outcomes)
         for ticket in included:
-            ticket.settle([next(outcomes) for _ in range(ticket.size)])
+            ticket.set_answers([next(outcomes) for _ in range(ticket.size)])
     else:
         lost = not_admitted(Code.NO_LEADER, "leadership was lost and the entry was discarded")
         for ticket in included:
-            ticket.settle_all(lost if fate is Fate.REFUSED else unknown("leadership was lost while it was on its way"))
-    _release(verdicts, fate is Fate.COMMITTED)
+            ticket.answer_all_with(
+                lost if fate is Fate.REFUSED else unknown("leadership was lost while it was on its way")
+            )
+    _send_outcomes(verdicts, fate is Fate.COMMITTED)
 
 
-def _set(answers: EagerFuture[Sequence[Answer]], found: Sequence[Answer]) -> None:
-    if answers.done():  # the caller has left
+def _resolve_future(future: EagerFuture[Sequence[Answer]], answers: Sequence[Answer]) -> None:
+    if future.done():  # the caller has left
         return
-    if isinstance(found[0], Accepted) and not found[0].duplicate:
-        answers.set_result_and_resume(found)
+    if isinstance(answers[0], Accepted) and not answers[0].duplicate:
+        future.set_result_and_resume(answers)
     else:  # other answers may be given while the queue is being changed, so their callers must not run now
-        answers.set_result(found)
+        future.set_result(answers)
 
 
-def _release(verdicts: list[Verdict], confirmed: bool) -> None:
+def _send_outcomes(verdicts: list[UnconfirmedOutcomes], confirmed: bool) -> None:
     for ticket, judged in verdicts:
         if confirmed:
-            ticket.settle(judged)
+            ticket.set_answers(judged)
         elif ticket.in_flight:
-            ticket.settle_all(unknown("an earlier proposal with this key was on its way when leadership was lost"))
+            ticket.answer_all_with(unknown("an earlier proposal with this key was on its way when leadership was lost"))
         else:
-            ticket.settle_all(not_admitted(Code.NO_LEADER, "leadership could not be confirmed for this verdict"))
+            ticket.answer_all_with(not_admitted(Code.NO_LEADER, "leadership could not be confirmed for this verdict"))
 
 
 def _changes_state(outcome: ItemOutcome) -> bool:
     return isinstance(outcome, FactAccepted) or (isinstance(outcome, Accepted) and not outcome.duplicate)
 
 
-def _is_recorded(view: Machine | Layer, outcome: ItemOutcome) -> bool:
-    """Whether the outcome repeats a record of this state.
+def _is_recorded_duplicate(view: Machine | Layer, outcome: ItemOutcome) -> bool:
+    """Return whether the outcome is a duplicate of a record that this state already has.
 
     A committed record stays true whoever leads. A record in flight does not, nor does one of this same entry.
     """
     if not isinstance(outcome, Accepted) or not outcome.duplicate:
         return False
-    held = view.ledger(outcome.project, outcome.idem_key)
-    return held is not None and held.record_hash == outcome.record_hash
+    recorded = view.ledger(outcome.project, outcome.idem_key)
+    return recorded is not None and recorded.record_hash == outcome.record_hash
 
 
-def _too_many_projects(layer: Layer, outcome: ItemOutcome, reason: str) -> Refused:
+def _refuse_over_quota(layer: Layer, outcome: ItemOutcome, reason: str) -> Refused:
     assert not isinstance(outcome, FactAccepted)
-    held = layer.project(outcome.project) or state.absent(outcome.project)
+    project = layer.project(outcome.project) or state.absent(outcome.project)
     return Refused(
         Code.TOO_MANY_PROJECTS,
         (reason,),
         outcome.project,
         outcome.transition,
         outcome.idem_key,
-        head=held.state_hash,
-        hlc_last=held.regions.hlc_last.hlc,
-        quarantined=held.quarantined,
+        head=project.state_hash,
+        hlc_last=project.regions.hlc_last.hlc,
+        quarantined=project.quarantined,
     )

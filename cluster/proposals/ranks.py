@@ -1,4 +1,4 @@
-"""Fair queuing: the order in which a queue serves its callers, so that nobody waits because another sends much.
+"""Orders the items of a queue fairly, so that no caller waits long because another one sends a lot.
 
 Each item gets a rank, and lower ranks are served first. A caller's first item has the same rank as the first items of
 all others, its second the next rank, and so on: round robin. A caller that was not served in the last round goes before
@@ -20,16 +20,16 @@ REMEMBERED = 1_024
 """Once more callers than this are known, those that were not served in the last round are forgotten."""
 
 
-class _Sent(msgspec.Struct):
+class _SignerFields(msgspec.Struct):
     signer: str = ""
     provider: str = ""
 
 
-_decoder = msgspec.json.Decoder(_Sent)
+_decoder = msgspec.json.Decoder(_SignerFields)
 
 
-def caller(item: Item) -> str:
-    """Who signed an item."""
+def caller_of(item: Item) -> str:
+    """Return the principal that signed an item, or an empty string if the item cannot be decoded."""
     try:
         sent = _decoder.decode(item.proposals[0].sent if isinstance(item, BatchItem) else item.sent)
     except UNREADABLE:  # another node sent it; the reducer says what is wrong
@@ -37,43 +37,49 @@ def caller(item: Item) -> str:
     return normalise(sent.signer or sent.provider)
 
 
-class Ranks:
-    """The ranks in one queue. Call `leave` once for each `join`."""
+class FairRanks:
+    """Assigns round-robin ranks to the items of one queue. Call `leave` once for each `join`."""
 
     def __init__(self) -> None:
-        self.turn = 1
+        self.current_round = 1
         """The current round: the highest rank that was served."""
         self.waiting: Counter[str] = Counter()
         self._newest: dict[str, int] = {}
         """For each caller, the rank of its newest item."""
 
-    def next(self, caller: str) -> int:
-        """The rank of the caller's next item; less than ``turn`` if it goes before all others."""
-        return max(self._newest.get(caller, -1) + 1, self.turn - 1)
+    def next_rank(self, caller: str) -> int:
+        """Return the rank that the caller's next item would get. Below ``current_round``, it goes before all others."""
+        return max(self._newest.get(caller, -1) + 1, self.current_round - 1)
 
-    def ahead(self, caller: str) -> int:
-        """About how many would be served before the next item: one of each caller in each rank."""
-        return max(0, self.next(caller) - self.turn + 1) * len(self.waiting)
+    def count_ahead(self, caller: str) -> int:
+        """Estimate how many items would be served before the caller's next one, assuming one per caller in each
+        rank."""
+        return max(0, self.next_rank(caller) - self.current_round + 1) * len(self.waiting)
 
     def join(self, caller: str, *, is_large: bool = False) -> int:
-        """The rank of a new item. A large one waits for the next round, even if its caller has sent nothing else."""
+        """Count a new item of the caller as waiting, and return its rank.
+
+        A large item waits for the next round, even if its caller has sent nothing else.
+        """
         if len(self._newest) > REMEMBERED + len(self.waiting):  # newcomers alone raise no rank, and overtake the others
-            self.serve(self.turn + 1)
-        self._newest[caller] = rank = max(self.next(caller), self.turn + 1) if is_large else self.next(caller)
+            self.on_served(self.current_round + 1)
+        self._newest[caller] = rank = (
+            max(self.next_rank(caller), self.current_round + 1) if is_large else self.next_rank(caller)
+        )
         self.waiting[caller] += 1
         return rank
 
     def leave(self, caller: str) -> None:
-        """An item no longer waits."""
+        """Stop counting one of the caller's items as waiting."""
         self.waiting[caller] -= 1
         if not self.waiting[caller]:
             del self.waiting[caller]
-            if self._newest.get(caller, 0) > self.turn:  # its items were refused, so they do not count
-                self._newest[caller] = self.turn
+            if self._newest.get(caller, 0) > self.current_round:  # its items were refused, so they do not count
+                self._newest[caller] = self.current_round
 
-    def serve(self, rank: int) -> None:
-        """An item of this rank is served now."""
-        if rank > self.turn:
-            self.turn = rank
+    def on_served(self, rank: int) -> None:
+        """Advance the current round, because an item of this rank is being served."""
+        if rank > self.current_round:
+            self.current_round = rank
             if len(self._newest) > REMEMBERED + len(self.waiting):
                 self._newest = {caller: newest for caller, newest in self._newest.items() if newest >= rank - 1}

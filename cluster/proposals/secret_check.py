@@ -29,27 +29,27 @@ from swoosh.hashing import digest_hex
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
 from swoosh.proposal import BREACH_KEY, CLUSTER, DEFAULT_PROJECT
 
-_RENEWED = frozenset({"signature", "hlc", "current_state_hash"})
+_RETRY_FIELDS = frozenset({"signature", "hlc", "current_state_hash"})
 """Fields that differ when the same request is sent again."""
 _log = structlog.get_logger(__name__)
 
 Submit = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
 
 
-class Read(Protocol):
-    """`Reader.read`."""
+class WaitForRead(Protocol):
+    """Waits until this node's state is recent enough for a read, as `ReadBarrier.read` does."""
 
     async def __call__(self, consistency: str, deadline: float, *, min_index: int = 0) -> Unavailable | None: ...
 
 
-class _Names(NamedTuple):
+class _RequestNames(NamedTuple):
     project: str
     transition: str
     idem_key: str
 
 
 class SecretCheck:
-    """Applies this node's policy to incoming requests.
+    """Scans incoming requests for secrets according to this node's policy, and quarantines the projects concerned.
 
     Args:
         signer: signs the proposals that record a breach.
@@ -57,24 +57,24 @@ class SecretCheck:
         submit: sends a proposal to the leader, on any node.
     """
 
-    def __init__(self, scanner: Scanner, signer: NodeSigner, read: Read, submit: Submit) -> None:
+    def __init__(self, scanner: Scanner, signer: NodeSigner, read: WaitForRead, submit: Submit) -> None:
         self.scanner = scanner
         self._signer, self._read, self._submit = signer, read, submit
         self.counts: Counter[str] = Counter()
         """The number of findings in requests, by verdict."""
 
-    def look(self, document: Any) -> tuple[Finding, ...]:
-        """What policy redacts or quarantines in a request."""
+    def scan_request(self, document: Any) -> tuple[Finding, ...]:
+        """Return the secrets in a request that the policy redacts or quarantines, and count them."""
         findings = self.scanner.scan(document)
         self.counts.update(finding.verdict for finding in findings)
         return findings
 
-    def unquoted(self, refused: Refused) -> Refused:
+    def redact_refusal(self, refused: Refused) -> Refused:
         """Remove possible quotes of a secret, whole or cut, from a refusal that was decided without looking at state.
 
         It scans the refusal, not the request: the sender has proved nothing yet, so checking it must stay cheap.
         """
-        names = self._names(msgspec.structs.asdict(refused))
+        names = self._get_quotable_names(msgspec.structs.asdict(refused))
         rules = self.scanner.begun(LINE_FEED.join(refused.reasons))
         reasons = refused.reasons
         if rules:
@@ -87,63 +87,69 @@ class SecretCheck:
         """Quarantine every project for which the request contains a finding, and return the refusal.
 
         The refusal lists the findings, or says why the breach could not be recorded. In both cases the request itself
-        was not submitted. A dry run quarantines nothing. ``findings`` are those that quarantine.
+        was not submitted. A dry run quarantines nothing. ``findings`` must be those that call for a quarantine.
         """
         if not dry_run:
-            _log.warning("request refused by policy", findings=[_said(each) for each in findings])
-            key = BREACH_KEY + digest_hex("request", canonical.encode(_lasting(document)))
-            for project, inputs in self._breaches(document):
-                missing = await self._hold(project, inputs, key, deadline)
-                if missing is not None:
-                    return missing
-        told = findings[: limits.FINDINGS_MAX]
+            _log.warning("request refused by policy", findings=[_describe_finding(each) for each in findings])
+            key = BREACH_KEY + digest_hex("request", canonical.encode(_strip_retry_fields(document)))
+            for project, inputs in self._list_breaches(document):
+                unavailable = await self._quarantine_project(project, inputs, key, deadline)
+                if unavailable is not None:
+                    return unavailable
+        listed = findings[: limits.FINDINGS_MAX]
         return Refused(
             Code.QUARANTINED,
-            tuple(f"{each.rule} ({each.severity}) at {each.location}" for each in told),
-            *self._names(document),
-            findings=tuple(map(_said, told)),
+            tuple(f"{each.rule} ({each.severity}) at {each.location}" for each in listed),
+            *self._get_quotable_names(document),
+            findings=tuple(map(_describe_finding, listed)),
         )
 
-    def document(self) -> dict[str, Any]:
-        """For `/health`: this node's policy, and the policy that the leader reports as in force."""
-        held = self._signer.machine.registry.fact("policy", "policy")
+    def build_status(self) -> dict[str, Any]:
+        """Build the status for `/health`: this node's policy, the leader's policy, and whether they agree."""
+        recorded = self._signer.machine.registry.fact("policy", "policy")
         mine = {"version": self.scanner.policy.version, "hash": self.scanner.policy.hash}
-        leaders = None if held is None else {"version": held.body["version"], "hash": held.body["policy_hash"]}
+        leaders = (
+            None if recorded is None else {"version": recorded.body["version"], "hash": recorded.body["policy_hash"]}
+        )
         return {**mine, "leader": leaders, "agrees": leaders is None or leaders == mine}
 
-    def _breaches(self, document: Any) -> Iterator[tuple[str, dict[str, Any]]]:
-        """Each project concerned, and the inputs of its POLICY_BREACHED."""
+    def _list_breaches(self, document: Any) -> Iterator[tuple[str, dict[str, Any]]]:
+        """Yield each project that the request's secrets quarantine, with the inputs of its POLICY_BREACHED."""
         signer = document.get("signer") or document.get("provider") or ""
-        found: dict[str, list[Finding]] = {}
-        for part, at in _parts(document):
-            project = _project(part)
-            if project is not None and not self._is_held_alone(part):
-                found.setdefault(project, []).extend(report.quarantining(self.scanner.scan(part, at)))
+        by_project: dict[str, list[Finding]] = {}
+        for part, at in _split_request(document):
+            project = _get_project_id(part)
+            if project is not None and not self._is_exempt_from_quarantine(part):
+                by_project.setdefault(project, []).extend(report.quarantining(self.scanner.scan(part, at)))
         who = self.scanner.redact_text(principal.normalise(document.get("on_behalf_of") or signer))
-        for project, findings in found.items():
+        for project, findings in by_project.items():
             if findings:
                 yield project, report.breach(findings, self.scanner.policy, "a request", principal=who)
 
-    def _is_held_alone(self, part: Any) -> bool:
-        """Whether a secret in this proposal refuses only the proposal, without quarantining its project. Anybody's list
-        or issue may hold a secret by mistake: its task is refused, and the work on all others goes on. An unknown
-        transition needs no role, so it must not quarantine either."""
+    def _is_exempt_from_quarantine(self, part: Any) -> bool:
+        """Return whether a secret in this proposal refuses only the proposal, without quarantining its project.
+
+        That is so for the board: a plan or an issue may hold a secret by mistake, and the work on all other tasks
+        should go on. An unknown transition needs no role, so it must not quarantine either.
+        """
         if "transition" not in part:
             return False
         row = self._signer.machine.chart.project.resolve(str(part["transition"]))
         return row is None or row.region == "tasks"
 
-    async def _hold(self, project_id: str, inputs: dict[str, Any], key: str, deadline: float) -> Unavailable | None:
-        """Quarantine a project, if it exists and is not quarantined yet. Returns why that failed, or None."""
+    async def _quarantine_project(
+        self, project_id: str, inputs: dict[str, Any], key: str, deadline: float
+    ) -> Unavailable | None:
+        """Quarantine a project, if it exists and is not quarantined yet. Return why that failed, or None."""
         machine, clock = self._signer.machine, self._signer.clock
-        attempts = ProposalRetry()
+        retry = ProposalRetry()
         while True:
-            missing = await self._read("linearizable", deadline)
+            unavailable = await self._read("linearizable", deadline)
             project = machine.project(project_id)
-            if missing is not None or project is None or project.quarantined:
-                return missing
+            if unavailable is not None or project is None or project.quarantined:
+                return unavailable
             item = self._signer.sign_proposal(
-                project, "POLICY_BREACHED", inputs, key=key, in_log_time=attempts.in_log_time
+                project, "POLICY_BREACHED", inputs, key=key, in_log_time=retry.in_log_time
             )
             [answer] = await self._submit([item], deadline)
             match answer:
@@ -152,43 +158,43 @@ class SecretCheck:
                     return None
                 case Unavailable():
                     return answer
-                case Refused() if attempts.should_retry(answer) and clock.monotonic() < deadline:
+                case Refused() if retry.should_retry(answer) and clock.monotonic() < deadline:
                     continue
                 case _:
                     _log.warning("breach not recorded", project=project_id, answer=answer)
                     return None
 
-    def _names(self, document: Any) -> _Names:
-        """The project, transition and key of a request, as far as they are safe to quote."""
-        names = (str(document.get(name, "")) for name in _Names._fields)
-        return _Names(*("" if self.scanner.begun(text) else text for text in names))
+    def _get_quotable_names(self, document: Any) -> _RequestNames:
+        """Return the project, transition and idempotency key of a request. Any that may hold a secret is left empty."""
+        names = (str(document.get(name, "")) for name in _RequestNames._fields)
+        return _RequestNames(*("" if self.scanner.begun(text) else text for text in names))
 
 
-def _parts(document: Any) -> list[tuple[Any, str]]:
-    """The proposals of a batch, or the single document, each with its place."""
+def _split_request(document: Any) -> list[tuple[Any, str]]:
+    """Return the proposals of a batch, or else the single document, each with its path in the request."""
     members = document.get("proposals")
     if not isinstance(members, list):
         return [(document, "")]
     return [(member, f"proposals[{position}]") for position, member in enumerate(members)]
 
 
-def _project(part: Any) -> str | None:
-    """The project that a proposal or a health fact is about. Other facts, orders and commands have none."""
+def _get_project_id(part: Any) -> str | None:
+    """Return the project that a proposal or a health fact is about, or None for other facts and cluster commands."""
     if part.get("kind") == "health":
         return str(part["subject"])
     name = part.get("project", DEFAULT_PROJECT)
     return None if name == CLUSTER or "transition" not in part else str(name)
 
 
-def _lasting(document: Any) -> Any:
-    """A request without the fields that change when it is repeated."""
-    lasting = {name: value for name, value in document.items() if name not in _RENEWED}
+def _strip_retry_fields(document: Any) -> Any:
+    """Return a request without the fields that change when it is sent again."""
+    lasting = {name: value for name, value in document.items() if name not in _RETRY_FIELDS}
     if "proposals" in lasting:
-        lasting["proposals"] = [_lasting(member) for member in lasting["proposals"]]
+        lasting["proposals"] = [_strip_retry_fields(member) for member in lasting["proposals"]]
     return lasting
 
 
-def _said(finding: Finding) -> dict[str, str]:
+def _describe_finding(finding: Finding) -> dict[str, str]:
     return {
         "rule": finding.rule,
         "severity": str(finding.severity),

@@ -1,4 +1,4 @@
-"""`Prefer: turn`: callers that compete for one project wait in line, and retry one at a time.
+"""Implements `Prefer: turn`, with which callers that compete for one project wait in line and retry one at a time.
 
 A proposal is signed for one HEAD, so of all that were sent for it, one is accepted. If the others tried again at once,
 all but one would again be in vain, and callers near the leader would win most often. So the leader lets those that were
@@ -35,78 +35,81 @@ Submit = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
 
 
 @dataclass(slots=True, eq=False)
-class _Place:
-    """The place of one idempotency key. While its caller waits, ``called`` is not done."""
+class _Waiter:
+    """The place of one idempotency key in a project's line. While its caller waits, ``called`` is not done."""
 
     called: asyncio.Future[None]
     left_at: float = 0.0
 
 
 @dataclass(slots=True, eq=False)
-class _Line:
-    """Who waits for one project, by key in order of arrival, and the key whose turn it is."""
+class _WaitingLine:
+    """The callers that wait for one project, by idempotency key in order of arrival, and the key whose turn it is."""
 
     over: asyncio.Future[None]
     """Done when the present turn is over."""
-    places: dict[str, _Place] = field(default_factory=dict)
+    places: dict[str, _Waiter] = field(default_factory=dict)
     turn: str | None = None
     timer: Handle | None = None
 
 
-class Turns:
-    """The lines of the node that leads."""
+class TurnScheduler:
+    """Lets callers that compete for a project retry one at a time. The leader keeps one line for each project."""
 
     def __init__(self, machine: Machine, clock: Clock, submit: Submit) -> None:
         self._machine = machine
         self._clock = clock
         self._submit = submit
-        self._lines: dict[str, _Line] = {}
+        self._lines: dict[str, _WaitingLine] = {}
 
     async def submit(self, item: ProposalItem, deadline: float) -> Answer:
-        """Have one proposal judged. If HEAD has moved, the refusal comes when it is the caller's turn, with the newest
-        HEAD, or else at the deadline."""
+        """Submit one proposal, and return its answer.
+
+        If the project's state hash has changed, the refusal is delayed until it is the caller's turn, and then has the
+        newest hash. At the deadline, it is returned as it is.
+        """
         sent = proposal.read(item.sent, item.trusted)
         line, project = self._lines.get(sent.project), self._machine.project(sent.project)
         if line is not None and sent.idem_key not in line.places and project and project.state_hash == sent.head:
             await done_by(self._clock, deadline, line.over)  # a newcomer must not overtake the one that has its turn
         [answer] = await self._submit([item], deadline)
         if isinstance(answer, Refused) and answer.code is Code.STALE_STATE:
-            has_turn = await self._wait(sent.project, sent.idem_key, deadline)
-            return self._with_newest(answer, sent) if has_turn else answer
+            has_turn = await self._wait_for_turn(sent.project, sent.idem_key, deadline)
+            return self._update_refusal_head(answer, sent) if has_turn else answer
         if isinstance(answer, Accepted | Refused):
-            self._leave(sent.project, sent.idem_key)
+            self._leave_line(sent.project, sent.idem_key)
         return answer
 
-    def end(self) -> None:
-        """Let all callers go: this node no longer leads."""
+    def release_all(self) -> None:
+        """Wake all waiting callers, because this node is no longer the leader."""
         lines, self._lines = self._lines, {}
         for line in lines.values():
             self._end_turn(line)
             for place in line.places.values():
-                self._call(place)
+                self._wake_waiter(place)
 
-    async def _wait(self, project: str, key: str, deadline: float) -> bool:
+    async def _wait_for_turn(self, project: str, key: str, deadline: float) -> bool:
         line = self._lines.get(project)
         if line is None:
-            line = self._lines[project] = _Line(_future())
+            line = self._lines[project] = _WaitingLine(_create_future())
         place = line.places.get(key)
         if place is None or place.called.done():
-            place = line.places[key] = _Place(_future())
+            place = line.places[key] = _Waiter(_create_future())
         if line.turn in (None, key):
-            self._call_next(project)
+            self._start_next_turn(project)
         has_turn = await done_by(self._clock, deadline, place.called)
-        self._call(place)
+        self._wake_waiter(place)
         return has_turn
 
-    def _leave(self, project: str, key: str) -> None:
+    def _leave_line(self, project: str, key: str) -> None:
         line = self._lines.get(project)
         place = None if line is None else line.places.pop(key, None)
         if line is not None and place is not None:
-            self._call(place)
+            self._wake_waiter(place)
             if line.turn == key:
-                self._call_next(project)
+                self._start_next_turn(project)
 
-    def _call_next(self, project: str) -> None:
+    def _start_next_turn(self, project: str) -> None:
         """Give the turn to the first caller that waits, and forget those that have been away for too long."""
         line, kept_since = self._lines[project], self._clock.monotonic() - PLACE_SECONDS
         self._end_turn(line)
@@ -116,24 +119,24 @@ class Turns:
         if not line.places:
             del self._lines[project]
             return
-        line.over = _future()
+        line.over = _create_future()
         line.turn = next((key for key, place in line.places.items() if not place.called.done()), None)
         if line.turn is not None:
-            self._call(line.places[line.turn])
-        line.timer = self._clock.call_later(TURN_SECONDS, partial(self._call_next, project))
+            self._wake_waiter(line.places[line.turn])
+        line.timer = self._clock.call_later(TURN_SECONDS, partial(self._start_next_turn, project))
 
-    def _end_turn(self, line: _Line) -> None:
+    def _end_turn(self, line: _WaitingLine) -> None:
         if line.timer is not None:
             line.timer.cancel()
         if not line.over.done():
             line.over.set_result(None)
 
-    def _call(self, place: _Place) -> None:
+    def _wake_waiter(self, place: _Waiter) -> None:
         if not place.called.done():
             place.called.set_result(None)
             place.left_at = self._clock.monotonic()
 
-    def _with_newest(self, refused: Refused, sent: Normal) -> Refused:
+    def _update_refusal_head(self, refused: Refused, sent: Normal) -> Refused:
         project, chart = self._machine.project(refused.project), self._machine.chart
         transition = chart.of(refused.project).resolve(refused.transition)
         if project is None or transition is None:
@@ -148,5 +151,5 @@ class Turns:
         )
 
 
-def _future() -> asyncio.Future[None]:
+def _create_future() -> asyncio.Future[None]:
     return asyncio.get_running_loop().create_future()

@@ -7,14 +7,14 @@ from swoosh.outcome import Code, Unavailable, not_admitted
 
 WAIT_SECONDS_MAX = 4.0
 """A longer wait means that items arrive faster than they are served, so new ones are refused."""
-MANY = 128
+MEASURED_QUEUE_MIN = 128
 """A shorter queue says nothing about the time per item, because its items are decided together."""
 AVERAGED = 16
 """The time per item is a moving average over about this many items."""
 
 
 class WaitEstimate:
-    """The time per item in one queue, measured on the recent items that had many ahead of them.
+    """Estimates the time per item in one queue, from the recent items that had many ahead of them.
 
     ``expected`` is the seconds per item before the first measurement, and their upper limit for a short queue.
     """
@@ -23,15 +23,21 @@ class WaitEstimate:
         self._clock, self._expected = clock, expected
         self._seconds_each = expected
 
-    def on_left(self, since: float, ahead: int) -> None:
-        """An item has left the queue. It came at ``since`` (monotonic seconds), behind ``ahead`` others."""
-        if ahead >= MANY:
+    def record_wait(self, since: float, ahead: int) -> None:
+        """Update the estimate with an item that has left the queue.
+
+        The item arrived at ``since`` (monotonic seconds), behind ``ahead`` others.
+        """
+        if ahead >= MEASURED_QUEUE_MIN:
             self._seconds_each += ((self._clock.monotonic() - since) / ahead - self._seconds_each) / AVERAGED
         else:  # what made the queue slow may be over
             self._seconds_each = min(self._seconds_each, self._expected)
 
-    def refusal(self, waiting: int, oldest: float | None = None) -> Unavailable | None:
-        """The refusal for an item that has ``waiting`` ahead of it, the first since ``oldest``; None if it may join."""
+    def check_overload(self, waiting: int, oldest: float | None = None) -> Unavailable | None:
+        """Return a refusal if a new item would wait too long behind ``waiting`` others, and otherwise None.
+
+        ``oldest`` is when the queue last advanced, in monotonic seconds.
+        """
         seconds = waiting * self._seconds_each
         if oldest is not None:
             seconds = max(seconds, self._clock.monotonic() - oldest)

@@ -263,7 +263,7 @@ class Raft:
         """Look again soon while something is under way, and otherwise when something is due."""
         now, soon = self._clock.monotonic(), self._timing.heartbeat / 2
         at = now + soon
-        if not (self._stall.is_on or self._queue.waits() or self.commit_index < self.last_index):
+        if not (self._stall.is_on or self._queue.has_pending() or self.commit_index < self.last_index):
             at = max(at, min(self._core.due_at(), self._probed_at + PROBE_SECONDS_MAX) + EARLY_SECONDS)
         if self._timer is not None:
             if self._timer_at <= now + soon or self._timer_at == at:
@@ -357,7 +357,7 @@ class Raft:
 
     def _append_proposal(self) -> None:
         """Append at most one entry per tick, so that other tasks on the loop get a turn in between."""
-        if not self._queue.waits() or not self._may_append() or (stamp := self._stamps.next()) is None:
+        if not self._queue.has_pending() or not self._may_append() or (stamp := self._stamps.next()) is None:
             return
         entry = self._queue.next_entry(self.term, stamp)
         if entry is not None:

@@ -29,7 +29,7 @@ class Fate(Enum):
 class Queue(Protocol):
     """What waits to enter the log."""
 
-    def waits(self) -> bool:
+    def has_pending(self) -> bool:
         """Whether anything waits to be appended. Asked at every tick."""
         ...
 
@@ -37,7 +37,7 @@ class Queue(Protocol):
         """The next entry to append, stamped with `stamp` (microseconds) by its writer; None when nothing waits."""
         ...
 
-    def clocks_being_accepted(self) -> bool:
+    def has_clock_acceptance(self) -> bool:
         """Whether an admin's order to accept the clocks waits."""
         ...
 

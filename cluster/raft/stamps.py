@@ -40,7 +40,7 @@ class Stamps:
         """The stamp of an entry that this leader appends now, in microseconds. None while it may append none."""
         if not self._skew.is_known() or self._skew.is_off():
             return None
-        if self._jump() is not None and not self._queue.clocks_being_accepted():
+        if self._jump() is not None and not self._queue.has_clock_acceptance():
             return None
         stamp = max(self._newest() + 1, self._time.now())
         return stamp if self._is_taken(stamp) else None
@@ -96,7 +96,7 @@ class Stamps:
     def _is_taken(self, stamp: int) -> bool:
         """Whether a majority would accept an entry with this stamp now, and the log may go on."""
         if self.ahead_us > self._timing.ahead_max_us:
-            return self._time.is_accepted() or self._queue.clocks_being_accepted()
+            return self._time.is_accepted() or self._queue.has_clock_acceptance()
         return self._skew.is_taken(stamp, self._timing.ahead_max_us, self._members.counts)
 
     def _newest(self) -> int:

@@ -341,10 +341,10 @@ def test_outside_systems_are_reachable_and_have_a_provider_if_they_are_named(fil
         ArchiveSettings(),
     )
     named = ["receiver:9300", "a:4222", "b:4222", "search.example:443", "[::1]:8800", "s.example:443"]
-    assert integrations_setup.addresses(found) == named
+    assert integrations_setup.list_configured_addresses(found) == named
     systems = {"environment", "backbeat", "mcp:files", "mcp:search", "bubble", "slurp"}
     for configured, expected in ((none, set()), (found, systems)):
-        made = integrations_setup.providers(configured, Gate(), SeededEntropy(0), cast(Any, None))
+        made = integrations_setup.create_providers(configured, Gate(), SeededEntropy(0), cast(Any, None))
         assert {each.name for each in made} == {"license", *expected, "policy", "retention"}
 
 

@@ -28,7 +28,9 @@ class Remembers:
     def __init__(self) -> None:
         self.asked: list[Mark] = []
 
-    async def see(self, project: str, upto: Mark, deadline: float, *, since: Mark, steps_max: int) -> PastState:
+    async def read_past_state(
+        self, project: str, upto: Mark, deadline: float, *, since: Mark, steps_max: int
+    ) -> PastState:
         self.asked += [since, upto]
         first = (Change("Pause.Phase", "RUNNING", "PAUSED"), Change("Pause.Reason", "", "[b]r[/b]"))
         second = (Change("Pause.Phase", "PAUSED", "RUNNING"),)
@@ -51,7 +53,7 @@ async def test_diff_shows_what_differs_in_the_end_and_who_changed_it(operator: O
 
 async def test_the_time_in_the_log_names_the_state_after_that_step(operator: Operator) -> None:
     class Asked:
-        async def see(self, project: str, upto: Mark, deadline: float) -> PastState:
+        async def read_past_state(self, project: str, upto: Mark, deadline: float) -> PastState:
             places.append(upto)
             return PastState(upto.index, operator.desk.machine.project(project), [])
 

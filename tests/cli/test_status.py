@@ -55,7 +55,10 @@ async def test_a_removed_node_among_the_endpoints_is_named_and_not_believed() ->
 
 async def test_a_change_of_members_in_progress_is_shown() -> None:
     desk = Desk()
-    desk.member_change.document = lambda: {"members": ["n1", "n2", "n4"], "waiting_for": {"n4": "cannot be reached"}}
+    desk.member_change.build_status = lambda: {
+        "members": ["n1", "n2", "n4"],
+        "waiting_for": {"n4": "cannot be reached"},
+    }
     async with listening(desk) as endpoint:
         shown = await typed("status", "--endpoint", endpoint)
     assert "The members are changing to n1, n2, n4; n4 cannot be reached." in shown.stderr

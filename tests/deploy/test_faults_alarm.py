@@ -13,7 +13,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from cluster.http.health import gauges
 from cluster.network.outbound import Call, OutboundRules, Reply, Unreachable
-from cluster.node.parts import Pace
+from cluster.node.parts import NodeIntervals
 from cluster.providers.bubble import BubbleSettings
 from cluster.providers.policy import PolicyInForce
 from cluster.providers.provider import Provider
@@ -115,7 +115,7 @@ def append(leader: NodeHost, entries: int) -> None:
 
 @pytest.mark.extended
 def test_nodes_that_differ_lag_and_wait_for_their_disks_alarm(tmp_path: Path) -> None:
-    with Group(2, pace=Pace(checkpoint_entries=5)) as group:
+    with Group(2, pace=NodeIntervals(checkpoint_entries=5)) as group:
         leader = group.leading()
         slow = next(host for host in group.live() if host is not leader)
         for host in group.live():  # as a memory fault would

@@ -18,7 +18,7 @@ from msgspec.structs import asdict
 from cluster.config.file import Http
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import OutboundRules
-from cluster.node.cleanup import Progress
+from cluster.node.cleanup import CleanupProgress
 from cluster.node.disk_space import DiskSpace
 from cluster.node.election_log import ElectionLog
 from cluster.node.refusal_log import RefusalLog
@@ -95,7 +95,7 @@ class Desk:
     trusted_proxies: tuple[str, ...] = ()
     whoosh: WhooshSettings = CLOSED
     issues: IssueSettings = NO_SECRETS
-    missing: list[str] = field(default_factory=list)
+    unready_reasons: list[str] = field(default_factory=list)
     caught_up: bool = True
     stale_s: float = 0.0
     unreadable: Unavailable | None = None
@@ -145,41 +145,41 @@ class Desk:
             document=lambda: dict(passes=0, steps=0, steps_last_pass=0, reading="", age_s=None, period_s=86_400.0),
         )
         self.donor: Any = SimpleNamespace(loan=None, backed_up_at=self.clock.monotonic())
-        self.cleanup = SimpleNamespace(progress=Progress())
+        self.cleanup = SimpleNamespace(progress=CleanupProgress())
         self.installer = SimpleNamespace(progress=None)
         self.greetings = SimpleNamespace(is_removed=False)
-        self.member_change = SimpleNamespace(document=lambda: None)
+        self.member_change = SimpleNamespace(build_status=lambda: None)
         self.raft = FakeRaft(self)
-        self.disk = SimpleNamespace(trouble=None, free_bytes=1 << 40)
-        self.disk_space = DiskSpace(self.clock, least=0)
+        self.disk = SimpleNamespace(problem=None, free_bytes=1 << 40)
+        self.disk_space = DiskSpace(self.clock, min_free_bytes=0)
         self.certificate: Any = None
         self.caller_certificate: Any = None
         self.license, self.elections = LicenseGate(self.machine, self.clock), ElectionLog("n1", self.clock)
-        self.peer_checks = SimpleNamespace(unreachable={}, settings=dict, differences=dict)
+        self.peer_checks = SimpleNamespace(unreachable={}, compare_settings=dict, differing_settings=dict)
         self.background: list[asyncio.Task[None]] = []
 
     @property
-    def ready(self) -> str | None:
-        return "; ".join(self.missing) or None
+    def unready_reason(self) -> str | None:
+        return "; ".join(self.unready_reasons) or None
 
     @property
     def reason(self) -> str | None:
-        return self.ready or self.disk.trouble
+        return self.unready_reason or self.disk.problem
 
     @property
     def refusals(self) -> RefusalLog:
         return RefusalLog(self.store.reject, self.clock, lambda: True)
 
-    def age_s(self) -> float:
+    def staleness_s(self) -> float:
         return self.stale_s
 
     async def read(self, consistency: str, deadline: float, *, min_index: int = 0) -> Unavailable | None:
         return self.unreadable
 
-    def overload(self, caller: str) -> Unavailable | None:
+    def check_overload(self, caller: str) -> Unavailable | None:
         return self.crowded
 
-    def expect(self, requests: int) -> None:
+    def set_unread_requests(self, requests: int) -> None:
         """Each item is an entry of its own here."""
 
     async def submit(
@@ -202,10 +202,10 @@ class Desk:
     ) -> list[Answer]:
         return await self.submit(items, deadline, dry_run=dry_run, in_turn=in_turn)
 
-    async def poll(self, project: str, vote: Vote | None, deadline: float) -> TallyResult:
+    async def tally_votes(self, project: str, vote: Vote | None, deadline: float) -> TallyResult:
         return self.unreadable or self.votes.tally(project, vote)
 
-    poll_as_leader = poll
+    tally_votes_as_leader = tally_votes
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
         self.background.append(asyncio.ensure_future(work))
@@ -283,7 +283,7 @@ class Desk:
         later, key = hlc.merge(self.clock.wall_us() // 1000, last), f"{transition}:{held.seq if held else 0}"
         more = {"project": project, "inputs": inputs, "hlc": str(later), "window_id": window_id}
         sent = self.signed(self.draft(transition, key, by, **more))
-        admitted = self.admission.proposal(sent)
+        admitted = self.admission.check_proposal(sent)
         assert isinstance(admitted, ProposalItem), admitted
         (outcome,) = self._judge(admitted, False)
         assert isinstance(outcome, Accepted), outcome
@@ -296,7 +296,7 @@ class Desk:
 
     def states(self, kind: str, subject: str, body: dict[str, Any]) -> None:
         """Let a provider report a fact."""
-        item = self.admission.fact(self.fact(kind, subject, body))
+        item = self.admission.check_fact(self.fact(kind, subject, body))
         assert isinstance(item, FactItem), item
         self._judge(item, False)
 

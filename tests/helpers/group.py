@@ -23,7 +23,7 @@ from cluster.http.request import NODE
 from cluster.integrity import verify
 from cluster.network.outbound import Call, OutboundRules, Reply, Unreachable
 from cluster.node.node import Node
-from cluster.node.parts import PACE, Pace, Parts
+from cluster.node.parts import DEFAULT_INTERVALS, NodeDependencies, NodeIntervals
 from cluster.providers.provider import Provider
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.raft import install
@@ -95,7 +95,7 @@ class NodeProcess(RaftProcess):
             outbound=config_of.Outbound(allow=tuple(cluster.reachable)),
             whoosh=WhooshSettings(agents=tuple(cluster.agents)),
         )
-        parts = Parts(
+        parts = NodeDependencies(
             clock=self.clock,
             entropy=SeededEntropy(f"{cluster.seed}/{self.name}/{host.starts}"),
             key=NodeKey.of(people.keys[self.name if cluster.voting else "n1"]),
@@ -162,7 +162,7 @@ class Group(Hosts[NodeHost]):
         seed: int,
         *,
         nodes: int = 3,
-        pace: Pace = PACE,
+        pace: NodeIntervals = DEFAULT_INTERVALS,
         scrub_period: float = 86_400.0,
         keep: Keep = KEEP,
         bytes_per_second: int = install.BYTES_PER_SECOND,
@@ -208,7 +208,7 @@ class Group(Hosts[NodeHost]):
     def leading(self) -> NodeHost:
         """Wait until every live node is ready and knows the leader."""
         self.run_until(lambda: self.leader() is not None)
-        self.run_until(lambda: all(h.node.health.ready is None for h in self.live()))
+        self.run_until(lambda: all(h.node.health.unready_reason is None for h in self.live()))
         leader = self.leader()
         assert leader is not None
         return leader

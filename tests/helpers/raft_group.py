@@ -77,7 +77,7 @@ class Recorder:
         raw = self.kv.get(Family.META, APPLIED)
         self.applied = int.from_bytes(raw) if raw else 0
 
-    def waits(self) -> bool:
+    def has_pending(self) -> bool:
         return bool(self.queue)
 
     def next_entry(self, term: int, stamp: int) -> tuple[bytes, Callable[[Fate, object], None]] | None:
@@ -118,7 +118,7 @@ class Recorder:
     def is_accepted(self) -> bool:
         return False
 
-    def clocks_being_accepted(self) -> bool:
+    def has_clock_acceptance(self) -> bool:
         return False
 
     def on_role(self, role: Role, term: int, leader: str | None) -> None:

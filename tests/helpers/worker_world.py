@@ -139,7 +139,7 @@ class World(SystemClock):
         if path == "/board":
             pieces = board.changes(self.versions, project, query.get("since", ""), {})
         else:
-            snapshot = at_once(self._indexed.snapshot(project))
+            snapshot = at_once(self._indexed.build_snapshot(project))
             pieces = board.excerpt(snapshot, project, query.get("tasks", "").split(","), int(query["each"]), {})
         return 200, json.loads(b"".join(pieces))
 

@@ -23,9 +23,9 @@ class Remembers:
     def __init__(self, project: Project | None) -> None:
         self.project, self.asked = project, list[Mark]()
 
-    def oldest(self, project: str) -> int:
+    def oldest_index(self, project: str) -> int:
         return 1
 
-    async def see(self, project: str, upto: Mark, deadline: float) -> PastState | NotKept:
+    async def read_past_state(self, project: str, upto: Mark, deadline: float) -> PastState | NotKept:
         self.asked.append(upto)
         return NotKept("it is older than what is kept") if upto.index < 1 else PastState(2, self.project, [])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.node.automatic_votes import profiles
+from cluster.node.automatic_votes import build_council_inputs
 from cluster.providers.agents import FormingCouncil, build_opportunity
 from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.whoosh_settings import WhooshSettings
@@ -32,7 +32,7 @@ def offer(desk):
     """Open the election as the leader does, and return what it sends to agents."""
     desk.grant_license("c1")
     meta = desk.machine.project("c1").regions.meta
-    inputs = profiles(desk.machine.registry, meta.planned_roles, meta.formation)
+    inputs = build_council_inputs(desk.machine.registry, meta.planned_roles, meta.formation)
     electors = {"electorate": [KEYS[name].principal for name in ("ed", "eli", "eva")], "threshold": 2}
     desk.does("c1", "COUNCIL_PROFILES_LOADED", inputs | electors, by="node")
     project = desk.machine.project("c1")

@@ -68,7 +68,7 @@ async def test_the_health_of_a_missing_project_is_null(ask: Caller) -> None:
 
 
 async def test_a_cold_node_is_alive_and_says_what_is_missing(desk: Desk, ask: Caller) -> None:
-    desk.caught_up, desk.missing = False, ["catching up with the leader's commit index"]
+    desk.caught_up, desk.unready_reasons = False, ["catching up with the leader's commit index"]
     health = await ask.get("/health")
     assert health.status == 200 and health.body["status"] == "cold" and health.body["state_hash"] is None
     assert (await ask.get("/health/live")).status == 200
@@ -76,7 +76,7 @@ async def test_a_cold_node_is_alive_and_says_what_is_missing(desk: Desk, ask: Ca
     for path in ("/state", "/projects", "/wal", "/rejections", "/transitions/k"):
         reply = await ask.get(path)
         assert reply.status == 503 and reply.headers["Retry-After"], path
-        assert (reply.body["status"], reply.body["missing"]) == ("cold", desk.missing), path
+        assert (reply.body["status"], reply.body["missing"]) == ("cold", desk.unready_reasons), path
         assert (reply.body["code"], reply.body["admitted"]) == ("COLD", False), path
         assert reply.headers["X-Swoosh-State-Hash"] == "", path
     written = await ask.post("/transition", desk.created("apollo"))
@@ -104,9 +104,9 @@ async def test_the_ready_probe_can_limit_the_lag(desk: Desk, ask: Caller) -> Non
 async def test_health_says_in_words_what_is_wrong(desk: Desk, ask: Caller) -> None:
     well = (await ask.get("/health")).body
     assert (well["status"], well["reason"]) == ("healthy", None)
-    desk.disk.trouble, desk.raft.stalled_s = "stalled: disk; a sync has taken 0.3 s so far", 0.3
+    desk.disk.problem, desk.raft.stalled_s = "stalled: disk; a sync has taken 0.3 s so far", 0.3
     stalled = (await ask.get("/health")).body
-    assert (stalled["status"], stalled["reason"]) == ("degraded", desk.disk.trouble)
+    assert (stalled["status"], stalled["reason"]) == ("degraded", desk.disk.problem)
     assert "swoosh_disk_stalled_seconds 0.3" in (await ask.get("/metrics")).text
 
 
@@ -117,7 +117,7 @@ async def test_a_stopping_node_closes_connections_after_its_answers(desk: Desk, 
 
 
 async def test_a_stopping_node_is_not_ready(desk: Desk, ask: Caller) -> None:
-    desk.missing = ["shutting down"]
+    desk.unready_reasons = ["shutting down"]
     assert (await ask.get("/health/ready")).text == "shutting down\n"
     assert (await ask.get("/leader")).status == 503
     assert (await ask.get("/health")).body["status"] == "degraded"
@@ -158,11 +158,11 @@ async def test_health_and_metrics_show_what_takes_the_disk(desk: Desk, ask: Call
     assert "swoosh_disk_left_seconds NaN" in (await ask.get("/metrics")).text
 
     clock = ManualClock()
-    space = desk.disk_space = DiskSpace(clock, least=0)
+    space = desk.disk_space = DiskSpace(clock, min_free_bytes=0)
     space.usage = DiskUsage({Part.RECORDS: 700, Part.LOG: 30}, live_bytes=500)
     for free in range(7_200, 5_999, -60):
         clock.advance(60)
-        space.note(free)
+        space.add_sample(free)
     disk = (await ask.get("/health")).body["disk"]
     assert (disk["used_bytes"], disk["live_bytes"]) == ({"records": 700, "log": 30}, 500)
     assert (disk["trend"], disk["bytes_per_day"], disk["full_in_s"]) == ("growing", 86_400, 6_000)

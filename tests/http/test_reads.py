@@ -112,7 +112,7 @@ async def test_a_state_that_is_not_kept_names_the_oldest_one(desk: Desk, ask: Ca
 
 async def test_changes_name_the_signer_and_are_paged(desk: Desk, ask: Caller) -> None:
     class Changed(Remembers):
-        async def see(  # type: ignore[override]
+        async def read_past_state(  # type: ignore[override]
             self, project: str, upto: Mark, deadline: float, *, since: Mark, steps_max: int
         ) -> PastState:
             self.asked += [since, upto]

@@ -212,7 +212,7 @@ def test_the_index_is_right_whichever_versions_came_before(desk, monkeypatch):
     indexed, project = IndexedBoards(), desk.machine.project("default")
     for tasks in (first, second, first, {}, second):
         regions = replace(project.regions, tasks=state.Tasks(entries=MerkleMap(tasks)))
-        board = at_once(indexed.snapshot(replace(project, regions=regions))).board
+        board = at_once(indexed.build_snapshot(replace(project, regions=regions))).board
         expected = Seen(board.rules, IndexedTasks.of(tasks))
         assert (list(board.tasks), board.ready, board.totals.finished) == (
             list(tasks),

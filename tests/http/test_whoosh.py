@@ -616,7 +616,9 @@ async def test_an_issue_is_a_task_that_agents_without_keys_do(
     assert await say("claim", "ada") == (200, "claimed")
     leadership = Leadership(1, desk.machine, desk.clock, NodeKey.of(KEYS["node"].private), desk.submit)
     steward = AutomaticProposals(leadership, boots_default=False)
-    assert await steward._due_items([COUNCIL]) == [], "the claim shows that she is there, though she never registered"
+    assert await steward._collect_due_proposals([COUNCIL]) == [], (
+        "the claim shows that she is there, though she never registered"
+    )
     assert await say("claim", "ada") == (200, "claimed"), "a repeat changes nothing"
     first_came = AsyncMock(return_value=(None, Refused(Code.FACT_REFUSED, ("not newer",))))
     monkeypatch.setattr("cluster.http.whoosh.agents._report", first_came)

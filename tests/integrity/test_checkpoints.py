@@ -10,7 +10,7 @@ import pytest
 
 import swoosh.machine
 from cluster.integrity.checkpoints import KEPT, agreed
-from cluster.node.parts import Pace
+from cluster.node.parts import NodeIntervals
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import Family
 from swoosh import reducer
@@ -50,7 +50,7 @@ def stopped_as_diverged(host: NodeHost) -> dict[str, object]:
 
 
 def test_the_hash_of_a_majority_is_in_the_log_and_survives_a_restart() -> None:
-    with Group(101, pace=Pace(checkpoint_entries=EVERY)) as group:
+    with Group(101, pace=NodeIntervals(checkpoint_entries=EVERY)) as group:
         leader = group.leading()
         hashes: dict[int, set[str]] = {}
         for host in group.live():
@@ -79,7 +79,7 @@ def test_the_hash_of_a_majority_is_in_the_log_and_survives_a_restart() -> None:
 
 
 def test_a_checkpoint_changes_no_hash() -> None:
-    with Group(1021, pace=Pace(checkpoint_entries=EVERY)) as group:
+    with Group(1021, pace=NodeIntervals(checkpoint_entries=EVERY)) as group:
         leader = group.leading()
         work(group, leader.name)
         group.run(2.0)  # the leader takes the first steps of the new projects by itself
@@ -95,7 +95,7 @@ def test_a_checkpoint_changes_no_hash() -> None:
 
 
 def test_late_duplicate_and_unknown_reports_are_ignored() -> None:
-    with Group(104, pace=Pace(checkpoint_entries=EVERY)) as group:
+    with Group(104, pace=NodeIntervals(checkpoint_entries=EVERY)) as group:
         leader = group.leading()
         work(group, leader.name)
         group.converge()
@@ -118,7 +118,7 @@ def test_late_duplicate_and_unknown_reports_are_ignored() -> None:
 
 def test_a_restarted_node_without_a_report_continues() -> None:
     """Its hash at that index is lost with its memory, and the checkpoint arrives after its start."""
-    with Group(105, pace=Pace(checkpoint_entries=10**6)) as group:
+    with Group(105, pace=NodeIntervals(checkpoint_entries=10**6)) as group:
         leader = group.leading()
         follower = others(group, leader)[0]
         work(group, leader.name, 3)
@@ -131,7 +131,7 @@ def test_a_restarted_node_without_a_report_continues() -> None:
 
 
 def test_reports_reach_the_next_leader() -> None:
-    with Group(106, pace=Pace(checkpoint_entries=10**6)) as group:
+    with Group(106, pace=NodeIntervals(checkpoint_entries=10**6)) as group:
         old = group.leading()
         for host in group.live():
             if host is not old:
@@ -156,7 +156,7 @@ def test_the_checkpoint_needs_a_majority_of_equal_reports() -> None:
 
 
 def test_a_follower_that_differs_stops_and_stays_down() -> None:
-    with Group(111, pace=Pace(checkpoint_entries=EVERY)) as group:
+    with Group(111, pace=NodeIntervals(checkpoint_entries=EVERY)) as group:
         leader = group.leading()
         odd = others(group, leader)[0]
         settled: dict[object, str] = {}
@@ -178,7 +178,7 @@ def test_a_follower_that_differs_stops_and_stays_down() -> None:
 
 
 def test_a_leader_that_differs_hands_over_and_stops_without_an_answer() -> None:
-    with Group(1120, pace=Pace(checkpoint_entries=EVERY)) as group:
+    with Group(1120, pace=NodeIntervals(checkpoint_entries=EVERY)) as group:
         odd = group.leading()
         term = odd.raft.term
         lose_a_bit(odd)
@@ -190,7 +190,7 @@ def test_a_leader_that_differs_hands_over_and_stops_without_an_answer() -> None:
             assert len(asked) < 1_000, "it does not notice"
             if odd.alive and odd.raft.suspended is not None:
                 suspended_at = suspended_at or group.now
-                assert odd.node.health.ready is not None and not odd.node.health.caught_up
+                assert odd.node.health.unready_reason is not None and not odd.node.health.caught_up
                 answers = [task.result()[0] for task in asked if task.done()]
                 assert not isinstance(answers[-1], Accepted)
         assert suspended_at is not None and group.now - suspended_at < 1.0, "handed over"
@@ -247,14 +247,14 @@ def without_successor(group: Group) -> NodeHost:
 
 
 def test_a_leader_that_differs_stops_even_without_a_successor() -> None:
-    with Group(113, pace=Pace(checkpoint_entries=EVERY)) as group:
+    with Group(113, pace=NodeIntervals(checkpoint_entries=EVERY)) as group:
         odd = without_successor(group)
         group.run_until(lambda: not odd.alive, 5.0)
         stopped_as_diverged(odd)
 
 
 def test_a_leader_killed_while_it_hands_over_starts_no_more() -> None:
-    with Group(117, pace=Pace(checkpoint_entries=EVERY)) as group:
+    with Group(117, pace=NodeIntervals(checkpoint_entries=EVERY)) as group:
         odd = without_successor(group)
         group.run_until(lambda: odd.raft.suspended is not None)
         odd.kill()
@@ -268,7 +268,7 @@ def ghosts(group: Group) -> None:
 
 
 def test_without_a_majority_hash_only_local_reads_work_until_there_is_one_again() -> None:
-    with Group(114, pace=Pace(checkpoint_entries=EVERY)) as group:
+    with Group(114, pace=NodeIntervals(checkpoint_entries=EVERY)) as group:
         leader = group.leading()
         ghosts(group)
         work(group, leader.name)
@@ -296,7 +296,7 @@ def test_without_a_majority_hash_only_local_reads_work_until_there_is_one_again(
 
 
 def test_two_nodes_that_differ_wait_for_the_report_of_the_third() -> None:
-    with Group(115, pace=Pace(checkpoint_entries=EVERY)) as group:
+    with Group(115, pace=NodeIntervals(checkpoint_entries=EVERY)) as group:
         leader = group.leading()
         odd, third = others(group, leader)
         third.kill()

@@ -15,7 +15,7 @@ from chaos.workload.solo import Solo
 from cluster.integrity import earlier_state
 from cluster.integrity.earlier_state import Earlier, NotKept, Question
 from cluster.integrity.keep_history import keep
-from cluster.node.look_back import LookBack
+from cluster.node.look_back import PastStateReader
 from cluster.runtime.clock import SystemClock
 from cluster.storage import history as files
 from cluster.storage import layout
@@ -152,9 +152,9 @@ def test_a_node_can_tell_all_it_has_before_it_is_refused(tmp_path: Path) -> None
 
 async def test_a_process_that_cannot_be_started_is_the_reason(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     unused: Any = None
-    look_back = LookBack(History(tmp_path), history().genesis, create(MemoryKeyValue()), unused, SystemClock())
+    look_back = PastStateReader(History(tmp_path), history().genesis, create(MemoryKeyValue()), unused, SystemClock())
     monkeypatch.setattr(sys, "executable", str(tmp_path / "replaced"))
-    answer = await look_back.see("apollo", Mark(2, LATER), 1e9)
+    answer = await look_back.read_past_state("apollo", Mark(2, LATER), 1e9)
     assert isinstance(answer, NotKept) and "No such file" in answer.reason
 
 

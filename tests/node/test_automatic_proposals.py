@@ -171,7 +171,7 @@ async def test_nothing_automatic_leads_back_to_what_a_person_has_left(seed: int)
         judged += 1
         for _ in range(4):
             house.clock.set_wall(house.solo.now_ms * 1000)
-            for item in await house.proposer._due_items(["default"]):
+            for item in await house.proposer._collect_due_proposals(["default"]):
                 accepted(house.solo.apply(item).outcomes[0])
                 assert house.phase(region) != source, f"{name} was undone"
     assert judged > 5
@@ -274,7 +274,7 @@ async def test_all_projects_are_listed_once_for_each_turn(monkeypatch: pytest.Mo
         return every()
 
     monkeypatch.setattr(house.solo.machine, "project_ids", project_ids)
-    seen = [name for _ in range(8) for name in house.proposer._next_slice()]
+    seen = [name for _ in range(8) for name in house.proposer._take_next_sweep_batch()]
     assert seen == 2 * every()
     assert listed == 2
 

@@ -10,7 +10,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from chaos.workload.solo import ELECTORS
-from cluster.node.automatic_votes import LOOK_SECONDS, REPEAT_SECONDS, AutomaticVotes, profiles
+from cluster.node.automatic_votes import CHECK_SECONDS, REPEAT_SECONDS, AutomaticVotes, build_council_inputs
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.providers.provider import NodeSigner
 from cluster.security.node_key import NodeKey
@@ -25,7 +25,7 @@ from tests.helpers.running import running
 class Hall(Leading):
     """The electors of the nodes that hold one applied state, and the leader that gathers votes."""
 
-    step = LOOK_SECONDS
+    step = CHECK_SECONDS
     settling = 30
 
     def __init__(self) -> None:
@@ -91,12 +91,12 @@ async def hall() -> Hall:
 
 async def test_the_electorate_is_the_nodes_and_a_majority_of_them_decides(hall: Hall) -> None:
     formation, registry = Formation(("ux",), 7), hall.solo.machine.registry
-    rules = profiles(registry, ("lead",), formation)
+    rules = build_council_inputs(registry, ("lead",), formation)
     assert {hall.solo.names[each] for each in rules["electorate"]} == set(NODES)
     assert (rules["roles"], rules["threshold"]) == (["lead"], 2)
     assert rules["formation"] == {"optional_roles": ["ux"], "until_ms": 7}
     hall.must("IDENTITY_REVOKED", {"principal": hall.solo.principals["n2"]})
-    assert len(profiles(hall.solo.machine.registry, ("lead",), formation)["electorate"]) == 2
+    assert len(build_council_inputs(hall.solo.machine.registry, ("lead",), formation)["electorate"]) == 2
 
 
 # --- when a node votes ------------------------------------------------------------------------------------------------
@@ -154,7 +154,7 @@ async def test_an_agent_with_its_own_key_counts_as_registered(hall: Hall) -> Non
     hall.form("lead")
     hall.must("COUNCIL_ROLE_CLAIMED", {"role": "lead", "agent": "alice"}, signer="alice")
     async with hall.voting():
-        await hall.pass_time(2 * LOOK_SECONDS)
+        await hall.pass_time(2 * CHECK_SECONDS)
         assert sorted(hall.voters()) == list(NODES)
         hall.must("IDENTITY_REVOKED", {"principal": hall.solo.principals["alice"]})
         await hall.pass_time(3 * REPEAT_SECONDS)
@@ -177,7 +177,7 @@ async def test_only_electors_of_the_current_election_vote(hall: Hall) -> None:
     hall.form("lead", electorate=["n1", *ELECTORS[:2]])
     claim(hall.solo, "lead", "ada")
     async with hall.voting():
-        await hall.pass_time(2 * LOOK_SECONDS)
+        await hall.pass_time(2 * CHECK_SECONDS)
         assert hall.voters() == ["n1"]
         hall.must("IDENTITY_REVOKED", {"principal": hall.solo.principals["n1"]})
         await hall.pass_time(2 * REPEAT_SECONDS)
@@ -188,7 +188,7 @@ async def test_a_node_votes_for_a_project_it_finds_when_it_starts(hall: Hall) ->
     hall.claimed()
     hall.electors = [hall.elector("n3")]
     async with hall.voting():
-        await hall.pass_time(2 * LOOK_SECONDS)
+        await hall.pass_time(2 * CHECK_SECONDS)
     assert hall.voters() == ["n3"]
 
 
@@ -201,12 +201,12 @@ async def test_a_vote_is_repeated_regularly_and_at_once_after_claims_change(hall
     hall.form("lead", optional=["ux"])
     claim(hall.solo, "lead", "ada")
     async with hall.voting():
-        await hall.pass_time(3 * REPEAT_SECONDS + LOOK_SECONDS)
+        await hall.pass_time(3 * REPEAT_SECONDS + CHECK_SECONDS)
         times = [at for at, _, _ in hall.cast]
         assert times == [0, REPEAT_SECONDS, 2 * REPEAT_SECONDS, 3 * REPEAT_SECONDS]
         assert len({vote for _, _, vote in hall.cast}) == 1
         claim(hall.solo, "ux", "bob")
-        await hall.pass_time(LOOK_SECONDS)
+        await hall.pass_time(CHECK_SECONDS)
         newest = hall.cast[-1]
         assert newest[0] < times[-1] + 1 and newest[2] != hall.cast[0][2]
 

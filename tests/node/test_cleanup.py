@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from cluster.node import cleanup
-from cluster.node.cleanup import Stage
+from cluster.node.cleanup import CleanupStage
 from cluster.runtime import exits
 from cluster.storage.purge import MemoryPurger
 from swoosh.entry import ProposalItem
@@ -69,7 +69,7 @@ def test_an_idle_cluster_cleans_up_and_keeps_its_leader(nodes: int) -> None:
         wait_until_cleaned(group, index)
         group.converge()
         for host in group.live():
-            assert host.node.cleanup.progress == cleanup.Progress(index, index, Stage.DONE)
+            assert host.node.cleanup.progress == cleanup.CleanupProgress(index, index, CleanupStage.DONE)
             assert (host.raft.term, host.raft.first_index, host.starts) == (term, index + 1, 1)
             assert len(host.shelf.manifests()) == 1
 
@@ -101,7 +101,7 @@ def test_a_node_that_installs_the_snapshot_of_a_peer_that_is_not_done_cleans_up(
     with monkeypatch.context() as patched:
         patched.setattr(MemoryPurger, "has_obsolete_files", obsolete)
         index = erase(group)
-        group.run_until(lambda: all(host.node.cleanup.progress.stage is Stage.FILES for host in group.live()))
+        group.run_until(lambda: all(host.node.cleanup.progress.stage is CleanupStage.FILES for host in group.live()))
         assert all(copies(host) for host in group.live())
         away.start()
         group.run_until(lambda: away.alive and away.kv.cleaned == index, 60)
@@ -155,8 +155,8 @@ def test_a_file_that_cannot_be_removed_is_reported_and_tried_again(
     plant(group)
     index, leader = erase(group), group.leading()
     group.run_until(lambda: leader.node.cleanup.progress.error is not None)
-    assert "belongs to root" in (leader.node.cleanup.progress.trouble or "")
+    assert "belongs to root" in (leader.node.cleanup.progress.problem or "")
     accepted(group.propose(leader.name, group.create("borealis")))
     errors.clear()
     wait_until_cleaned(group, index)
-    assert leader.node.cleanup.progress.trouble is None
+    assert leader.node.cleanup.progress.problem is None

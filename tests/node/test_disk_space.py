@@ -14,10 +14,10 @@ HOUR, DAY = 60, 1_440
 def watched(free, minutes, least=0):
     """The forecast for a disk with `free(minute)` free bytes."""
     clock = ManualClock()
-    space = DiskSpace(clock, least=least)
+    space = DiskSpace(clock, min_free_bytes=least)
     for minute in range(minutes):
         clock.advance(60)
-        space.note(round(free(minute)))
+        space.add_sample(round(free(minute)))
     return space
 
 
@@ -82,10 +82,10 @@ def test_growth_that_has_ended_is_forgotten():
 
 def test_time_in_which_the_process_was_frozen_counts():
     clock = ManualClock()
-    space = DiskSpace(clock, least=0)
+    space = DiskSpace(clock, min_free_bytes=0)
     for minutes in range(0, 300, 10):
         clock.advance(600)
-        space.note(50 * GIB - minutes * MIB)
+        space.add_sample(50 * GIB - minutes * MIB)
     assert per_minute(space) == pytest.approx(MIB)
 
 

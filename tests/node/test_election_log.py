@@ -1,13 +1,13 @@
 """The latest elections, from what several nodes have seen."""
 
-from cluster.node.election_log import ELECTIONS_KEPT, Election, latest
+from cluster.node.election_log import ELECTIONS_KEPT, Election, merge_elections
 from tests.helpers.group import Group
 
 
 def test_the_earliest_known_time_of_each_term_counts():
     seen = [Election(2, "b", None), Election(2, "b", 900), Election(1, "a", None), Election(2, "b", 500)]
-    assert latest(seen) == [Election(2, "b", 500), Election(1, "a", None)]
-    assert [each.term for each in latest(Election(term, "a", 0) for term in range(50))] == [
+    assert merge_elections(seen) == [Election(2, "b", 500), Election(1, "a", None)]
+    assert [each.term for each in merge_elections(Election(term, "a", 0) for term in range(50))] == [
         49 - n for n in range(ELECTIONS_KEPT)
     ]
 
@@ -20,6 +20,6 @@ def test_a_restarted_node_does_not_take_its_start_for_an_election():
         second = group.leading()
         first.start()
         group.run_until(lambda: first.raft.leader == second.name)
-        assert list(first.node.elections.seen) == [Election(second.raft.term, second.name, None)]
-        newer, older = latest(each for host in group.live() for each in host.node.elections.seen)
+        assert list(first.node.elections.elections) == [Election(second.raft.term, second.name, None)]
+        newer, older = merge_elections(each for host in group.live() for each in host.node.elections.elections)
         assert (newer.leader, older.term, older.leader) == (second.name, term, first.name) and newer.at_ms is not None

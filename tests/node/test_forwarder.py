@@ -25,7 +25,7 @@ from cluster.node.forwarder import (
     VOTES,
     Forwarder,
 )
-from cluster.proposals.ranks import caller
+from cluster.proposals.ranks import caller_of
 from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
 from cluster.providers.hmmm_votes import Tally
 from cluster.runtime.clock import ManualClock, SystemClock
@@ -142,9 +142,9 @@ def forwarder(line: Line, clock: ManualClock, monkeypatch: pytest.MonkeyPatch) -
     callers = itertools.count()
 
     def whose(each: Item) -> str:
-        return caller(each) or f"caller {next(callers)}"
+        return caller_of(each) or f"caller {next(callers)}"
 
-    monkeypatch.setattr("cluster.node.forwarder.caller", whose)
+    monkeypatch.setattr("cluster.node.forwarder.caller_of", whose)
     return Forwarder(line, clock)
 
 
@@ -228,11 +228,11 @@ async def test_more_calls_than_the_leader_answers_in_time_are_refused_at_once(fo
     held = [submit(forwarder, by("flood", number)) for number in range(allowed + 1)]
     await settle()
     assert verdicts(await submit(forwarder, by("flood", 0))) == [(Code.OVERLOADED, False)]
-    assert forwarder.overload("n2", "flood") is not None
-    assert forwarder.overload("n2", "other") is None
+    assert forwarder.check_overload("n2", "flood") is not None
+    assert forwarder.check_overload("n2", "other") is None
     forwarder.stop()
     await asyncio.gather(*held)
-    assert forwarder.overload("n2", "flood") is None
+    assert forwarder.check_overload("n2", "flood") is None
 
 
 async def test_a_busy_caller_leaves_a_message_free(line: Line, forwarder: Forwarder, clock: ManualClock) -> None:
@@ -506,10 +506,12 @@ async def test_a_vote_and_the_list_of_votes_are_forwarded_over_mutual_tls(papers
     async with reached(desk, papers) as way:
         forwarder = Forwarder(way, clock)
         vote = ballot(desk, "ed")
-        taken = [await forwarder.poll("n2", "default", each, clock.monotonic() + 20) for each in (vote, vote, None)]
+        taken = [
+            await forwarder.tally_votes("n2", "default", each, clock.monotonic() + 20) for each in (vote, vote, None)
+        ]
         assert [polled.became for polled in taken if isinstance(polled, Tally)] == ["counted", "known", ""]
         assert isinstance(taken[-1], Tally) and taken[-1].votes == (vote,)
-        refused = await forwarder.poll("n2", "nobodys", None, clock.monotonic() + 20)
+        refused = await forwarder.tally_votes("n2", "nobodys", None, clock.monotonic() + 20)
         assert isinstance(refused, Refused) and refused.code == Code.UNKNOWN_PROJECT
 
 
@@ -517,7 +519,7 @@ async def test_a_vote_and_the_list_of_votes_are_forwarded_over_mutual_tls(papers
 async def test_a_vote_without_an_answer_may_have_been_counted(
     line: Line, forwarder: Forwarder, clock: ManualClock, reply: tuple[int, bytes] | Exception | None
 ) -> None:
-    polling = asyncio.ensure_future(forwarder.poll("n2", "default", None, 5.0))
+    polling = asyncio.ensure_future(forwarder.tally_votes("n2", "default", None, 5.0))
     post = await line.came()
     if isinstance(reply, Exception):
         post.reply.set_exception(reply)

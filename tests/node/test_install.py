@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from cluster.node.parts import Pace
+from cluster.node.parts import NodeIntervals
 from cluster.raft.install import Installer
 from cluster.raft.retention import Keep
 from cluster.storage import layout
@@ -15,7 +15,7 @@ from cluster.storage.store import Divergence
 from tests.helpers.group import Group, Neighbours, NodeHost, NodeProcess, accepted
 
 KEPT = 4
-PACE = Pace(snapshot_entries=10, snapshot_seconds=0.5, snapshots_apart_seconds=0.1)
+PACE = NodeIntervals(snapshot_entries=10, snapshot_seconds=0.5, snapshots_apart_seconds=0.1)
 SHARED = (
     Family.PROJECT,
     Family.HEAD,
@@ -54,7 +54,7 @@ def leading(group: Group) -> NodeHost:
 
     def found() -> NodeHost | None:
         leader = group.leader()
-        return leader if isinstance(leader, NodeHost) and leader.node.health.ready is None else None
+        return leader if isinstance(leader, NodeHost) and leader.node.health.unready_reason is None else None
 
     group.run_until(lambda: found() is not None)
     leader = found()
@@ -68,7 +68,7 @@ def rows(host: NodeHost) -> dict[Family, list[tuple[bytes, bytes]]]:
 
 def back(group: Group, follower: NodeHost, seconds: float = 60.0) -> None:
     """It has what the leader has, to the byte."""
-    group.run_until(lambda: follower.alive and follower.node.health.ready is None, seconds)
+    group.run_until(lambda: follower.alive and follower.node.health.unready_reason is None, seconds)
     group.converge()
     leader = group.leading()
     assert rows(follower) == rows(leader)
@@ -218,7 +218,7 @@ def test_an_interrupted_transfer_resumes_when_the_link_returns() -> None:
         progress = follower.node.installer.progress
         assert progress is not None
         received = progress.received
-        assert "installing a snapshot" in follower.node.health.missing
+        assert "installing a snapshot" in follower.node.health.unready_reasons
         group.isolate(follower)
         group.run_until(lambda: follower.node.installer.progress is None)
         group.heal()

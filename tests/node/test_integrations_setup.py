@@ -46,9 +46,9 @@ def add(file: Path, text: str) -> Path:
 
 def made(found: Config) -> tuple[OutboundRules, list[Provider]]:
     """The rules for outbound traffic, and the providers."""
-    rules = integrations_setup.outbound_rules(found, ManualClock())
+    rules = integrations_setup.build_outbound_rules(found, ManualClock())
     rules.closed = lambda project: None
-    return rules, list(integrations_setup.providers(found, rules, SeededEntropy(1), None))  # type: ignore[arg-type]
+    return rules, list(integrations_setup.create_providers(found, rules, SeededEntropy(1), None))  # type: ignore[arg-type]
 
 
 def faults(file: Path, text: str) -> str:

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.integrity.earlier_state import NotKept
-from cluster.node.look_back import LATEST, LookBack, PastState
+from cluster.node.look_back import LATEST, PastState, PastStateReader
 from cluster.runtime.clock import SystemClock
 from cluster.storage.history import History, Mark
 from tests.helpers.stored_solo import StoredSolo
@@ -18,8 +18,8 @@ class Looking(StoredSolo):
         super().__init__()
         self.fed.clear()
         History(directory).begin(self.store)
-        self.look_back = LookBack(History(directory), self.genesis, self.store, None, SystemClock())
-        self.look_back._ask = self._ask
+        self.look_back = PastStateReader(History(directory), self.genesis, self.store, None, SystemClock())
+        self.look_back._run_child_process = self._ask
         self.project = "atlas"
 
     def feed(self, index, term, data):
@@ -31,7 +31,7 @@ class Looking(StoredSolo):
 
     async def see(self, index, since=None):
         start = None if since is None else Mark(since, LATEST)
-        return await self.look_back.see("atlas", Mark(index, LATEST), 1e12, since=start, steps_max=100)
+        return await self.look_back.read_past_state("atlas", Mark(index, LATEST), 1e12, since=start, steps_max=100)
 
 
 @pytest.fixture
@@ -45,7 +45,7 @@ async def test_the_oldest_state_is_the_one_after_the_last_removed_record(solo):
     paused = solo.must("CONTROL_PAUSED", {"reason": "audit"})
     assert isinstance(await solo.see(created.index), PastState)
     newest = solo.remove(2).index
-    assert solo.look_back.oldest("atlas") == paused.index
+    assert solo.look_back.oldest_index("atlas") == paused.index
     assert (await solo.see(paused.index)).project.state_hash == paused.state_post_hash
     assert [step.seq for step in (await solo.see(newest, since=paused.index)).steps] == [3]
     gone = NotKept("records 1 to 2 of atlas were removed")
@@ -58,5 +58,5 @@ async def test_nothing_from_before_an_erasure_is_shown_while_the_history_still_h
     erased = solo.must("PROJECT_ERASED")
     gone = NotKept(f"entry {erased.index} has erased a project, and with it all earlier states")
     assert await solo.see(closed.index) == await solo.see(erased.index, since=closed.index) == gone
-    assert solo.look_back.oldest("atlas") == erased.index
+    assert solo.look_back.oldest_index("atlas") == erased.index
     assert (await solo.see(erased.index)).project.state_hash == erased.state_post_hash

@@ -27,7 +27,7 @@ def test_a_fault_in_regular_work_stops_the_node(monkeypatch: pytest.MonkeyPatch)
 
     with Group(1) as group:
         host = group.others(group.leading())[0]
-        monkeypatch.setattr(host.node.disk, "look", fail)
+        monkeypatch.setattr(host.node.disk, "refresh", fail)
         group.run_until(lambda: host.stopped is not None)
         assert host.stopped and host.stopped.code is ExitCode.BUG
 
@@ -109,7 +109,7 @@ def test_an_isolated_leader_gives_no_final_refusal(group: Group) -> None:
 
 def test_votes_are_refused_only_because_of_committed_state(group: Group, leader: NodeHost, follower: NodeHost) -> None:
     def polled(host: NodeHost) -> TallyResult:
-        task = group.call(host, host.node.submitter.poll("nowhere", None, host.clock.monotonic() + 0.4))
+        task = group.call(host, host.node.submitter.tally_votes("nowhere", None, host.clock.monotonic() + 0.4))
         group.run_until(task.done)
         return task.result()
 
@@ -316,15 +316,15 @@ def test_a_paused_node_does_not_take_old_messages_for_new_ones(
 ) -> None:
     """They waited in its sockets while it was paused. Only a new question to the leader shows that it is up to date."""
     group.run(2.0)
-    assert follower.node.health.age_s() < 1.0
+    assert follower.node.health.staleness_s() < 1.0
     follower.latest.freeze()
     group.run(1.0)
     accepted(group.propose(leader.name, group.create("atlas")))
     group.run(3.0)
     follower.clock.slept = slept
     follower.latest.thaw()
-    assert follower.node.health.age_s() >= 4.0
-    group.run_until(lambda: follower.node.health.age_s() < 1.0)
+    assert follower.node.health.staleness_s() >= 4.0
+    group.run_until(lambda: follower.node.health.staleness_s() < 1.0)
     assert follower.node.machine.project("atlas") is not None
 
 
@@ -335,9 +335,9 @@ def test_a_stopping_leader_accepts_nothing_more_and_waits_for_its_successor(grou
     old = group.leading()
     in_flight = [group.ask(old.name, group.create(f"p{number}")) for number in range(20)]
     group.run(0.005)
-    handing = group.loop.create_task(old.node.hand_over())
+    handing = group.loop.create_task(old.node.begin_shutdown())
     group.run(0.0)
-    assert old.node.health.ready is not None and "shutting down" in old.node.health.ready
+    assert old.node.health.unready_reason is not None and "shutting down" in old.node.health.unready_reason
     group.run_until(handing.done, 3.0)
     assert old.raft.leader not in (None, old.name), "callers are now sent to the new leader"
     late = group.ask(old.name, group.create("late"))
@@ -347,7 +347,7 @@ def test_a_stopping_leader_accepts_nothing_more_and_waits_for_its_successor(grou
 
 def test_every_node_holds_requests_during_a_hand_over_for_the_next_leader(group: Group) -> None:
     old = group.leading()
-    handing = group.loop.create_task(old.node.hand_over())
+    handing = group.loop.create_task(old.node.begin_shutdown())
     group.run(0.0)
     asked = {host.name: group.ask(host.name, group.create(f"at-{host.name}")) for host in group.hosts.values()}
     group.run_until(handing.done, 3.0)
@@ -358,7 +358,7 @@ def test_every_node_holds_requests_during_a_hand_over_for_the_next_leader(group:
 def test_a_leader_that_stops_without_a_successor_does_not_delay_callers(group: Group) -> None:
     old = group.leading()
     group.isolate(old)
-    handing = group.loop.create_task(old.node.hand_over())
+    handing = group.loop.create_task(old.node.begin_shutdown())
     group.run(0.0)
     asked = group.ask(old.name, group.create("p"))
     group.run_until(handing.done, 2 * group.timing.election_max + 0.2)

@@ -40,7 +40,7 @@ async def without_checks(clock, path):
 
 
 def ready(group):
-    return {name for name in group.names if group.node(name).health.ready is None}
+    return {name for name in group.names if group.node(name).health.unready_reason is None}
 
 
 def status(group, name):
@@ -84,7 +84,7 @@ def test_if_nobody_is_reachable_the_leader_stays_and_only_it_is_ready(ways):
         ways |= {(one, other): refused for one in group.names for other in group.names}
         group.run(30)
         assert (ready(group), leader.raft.term) == ({leader.name}, term)
-        missing = group.others(leader)[0].node.health.missing
+        missing = group.others(leader)[0].node.health.unready_reasons
         assert missing == [f"cannot forward to the leader, {leader.name}: connection refused"]
         accepted(group.propose(leader.name, group.create("atlas")))
         ways.clear()
@@ -140,7 +140,7 @@ def test_a_node_that_hears_a_majority_but_not_its_leader_is_not_ready():
         far = group.others(leader)[0]
         group.cut(leader.name, far.name)
         group.run(8)
-        assert group.leader() is leader and far.node.health.missing == ["no leader heard"]
+        assert group.leader() is leader and far.node.health.unready_reasons == ["no leader heard"]
         group.heal()
         group.run_until(lambda: len(ready(group)) == 3, 5)
 
@@ -157,7 +157,7 @@ def test_a_setting_that_differs_is_named_and_changes_neither_readiness_nor_statu
         for name in group.names:
             use(name, "kept", *(["revoked"] if name == "n2" else []))
         group.run(3)
-        differences = {name: group.node(name).peer_checks.differences() for name in group.names}
+        differences = {name: group.node(name).peer_checks.differing_settings() for name in group.names}
         assert differences == {
             "n0": {"http.read_tokens": ["n2"]},
             "n1": {"http.read_tokens": ["n2"]},
@@ -167,4 +167,4 @@ def test_a_setting_that_differs_is_named_and_changes_neither_readiness_nor_statu
         assert len(ready(group)) == 3 and {status(group, name) for name in group.names} == {"healthy"}
         use("n2", "kept")
         group.run(3)
-        assert [group.node(name).peer_checks.differences() for name in group.names] == [{}, {}, {}]
+        assert [group.node(name).peer_checks.differing_settings() for name in group.names] == [{}, {}, {}]

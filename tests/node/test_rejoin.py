@@ -31,11 +31,11 @@ def test_an_admin_accepts_the_new_store_and_the_node_is_a_member_again(nodes: in
         group.run_until(lambda: victim.node.machine.cluster_hash == leader.node.machine.cluster_hash)
         group.run(3.0)
         assert not victim.node.health.caught_up, "it holds everything, and serves nothing"
-        assert any("member replace" in reason for reason in victim.node.health.missing)
+        assert any("member replace" in reason for reason in victim.node.health.unready_reasons)
         incarnation = leader.raft.waiting()[victim.name]
         inputs = {"node": victim.name, "incarnation": incarnation}
         accepted(group.propose(leader.name, group.command(leader.name, "MEMBER_REJOINED", inputs)))
-        group.run_until(lambda: victim.node.health.ready is None)
+        group.run_until(lambda: victim.node.health.unready_reason is None)
         group.converge()
         for answer in made:
             assert victim.node.store.ledger(answer.project, answer.idem_key) is not None
@@ -57,7 +57,7 @@ def test_every_node_in_turn_loses_its_disk_and_nothing_is_lost(group: Group, lea
         group.leading()
         victim.new_store(rejoining=True)
         victim.start()
-        group.run_until(lambda victim=victim: victim.node.health.ready is None)  # type: ignore[misc]
+        group.run_until(lambda victim=victim: victim.node.health.unready_reason is None)  # type: ignore[misc]
     group.converge()
     for answer in made:
         for host in group.live():

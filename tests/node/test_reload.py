@@ -33,7 +33,7 @@ def test_a_changed_file_is_taken_up_and_a_wrong_one_is_not(tmp_path: Path) -> No
         return differs
 
     held = config.load(home / "swoosh.toml")
-    watch = reload.watch(home / "swoosh.toml", lambda: (held, *taken)[-1], reconfigure, ManualClock())
+    watch = reload.watch_config(home / "swoosh.toml", lambda: (held, *taken)[-1], reconfigure, ManualClock())
     watch.look()
     assert taken == [] and watch.trouble is None
     text = (home / "swoosh.toml").read_text()
@@ -60,7 +60,7 @@ def test_a_node_reports_a_changed_configuration_that_would_end_its_next_start(tm
         node = host.node
 
         async def follow() -> None:
-            node.follow(reload.watch(file, lambda: held, lambda found: found != held, node.clock))
+            node.watch_files(reload.watch_config(file, lambda: held, lambda found: found != held, node.clock))
 
         following = group.call(host, follow())
         group.run_until(following.done)
@@ -114,7 +114,7 @@ def test_a_node_signs_only_with_a_key_that_the_cluster_knows() -> None:
         node = group.leading().node
         before = node.signer.principal
         with pytest.raises(Misconfigured, match="has no role node yet: swoosh identity add") as refused:
-            node.sign_with(NodeKey.of(key_of("stranger")))
+            node.set_signing_key(NodeKey.of(key_of("stranger")))
         advised = re.findall(r"--role '?([\w:*]+)", str(refused.value))
         assert tuple(advised) == NODE_ROLES, "as `swoosh init` gives them"
         assert node.signer.principal == before
@@ -123,7 +123,7 @@ def test_a_node_signs_only_with_a_key_that_the_cluster_knows() -> None:
 def test_a_node_whose_key_was_revoked_asks_for_a_new_one() -> None:
     with Group(1, nodes=1) as group:
         host = group.leading()
-        group.run_until(lambda: host.node.health.ready is None)
+        group.run_until(lambda: host.node.health.unready_reason is None)
         assert host.node.health.reason is None
         revoked = {"principal": host.node.signer.principal}
         accepted(group.propose(host.name, group.command(host.name, "IDENTITY_REVOKED", revoked)))

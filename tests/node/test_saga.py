@@ -106,7 +106,8 @@ class Town:
         """Whether every node is up and has the step behind it."""
         hosts = self.group.live()
         return len(hosts) == len(self.group.names) and all(
-            host.node.health.ready is None and self.asset(host).state == DIRECTIONS[direction] for host in hosts
+            host.node.health.unready_reason is None and self.asset(host).state == DIRECTIONS[direction]
+            for host in hosts
         )
 
     def comes_to_rest(self, direction: str) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from cluster.node import unfit_leader
-from cluster.node.unfit_leader import UNLICENSED_SECONDS, UnfitLeader
+from cluster.node.unfit_leader import UNLICENSED_SECONDS, LeaderFitness
 from cluster.providers.provider import Leadership
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code, Refused
@@ -17,7 +17,7 @@ from tests.helpers.group import Group, accepted
 
 LIFE_MS = 600_000
 SOURCES = {"sources": ["ucxl://a"]}
-ALL_REACHED: Any = SimpleNamespace(better_leaders=list)
+ALL_REACHED: Any = SimpleNamespace(find_better_leaders=list)
 
 
 class License:
@@ -86,18 +86,18 @@ def test_a_leader_is_patient_only_while_an_outage_lasts() -> None:
     gate: Any = SimpleNamespace(is_active=lambda: licensed)
     disk: Any = SimpleNamespace(is_low=False, is_stalled=False)
     provider: Any = SimpleNamespace(name="license", problem="the authority does not answer")
-    unfit = UnfitLeader("n1", disk, gate, lambda: [provider], ALL_REACHED, clock)
+    unfit = LeaderFitness("n1", disk, gate, lambda: [provider], ALL_REACHED, clock)
 
     def led_for() -> float:
         began = clock.monotonic()
-        unfit.began()
-        while unfit.successor(True, lambda: ["n2"]) is None:
+        unfit.on_elected()
+        while unfit.choose_successor(True, lambda: ["n2"]) is None:
             clock.advance(1.0)
         return clock.monotonic() - began
 
     assert [led_for(), led_for()] == [UNLICENSED_SECONDS, 2 * UNLICENSED_SECONDS]
     licensed = True
-    assert unfit.successor(False, lambda: ["n2"]) is None, "another member leads"
+    assert unfit.choose_successor(False, lambda: ["n2"]) is None, "another member leads"
     licensed = False
     assert led_for() == UNLICENSED_SECONDS
 
@@ -106,10 +106,10 @@ def test_the_next_member_is_asked_if_one_cannot_take_over() -> None:
     clock = ManualClock()
     disk: Any = SimpleNamespace(is_low=True, is_stalled=False)
     gate: Any = SimpleNamespace(is_active=lambda: True)
-    unfit = UnfitLeader("n1", disk, gate, list, ALL_REACHED, clock)
-    unfit.began()
+    unfit = LeaderFitness("n1", disk, gate, list, ALL_REACHED, clock)
+    unfit.on_elected()
     asked = []
     for _ in range(3):
-        asked.append(unfit.successor(True, lambda: ["n2", "n3"]))
+        asked.append(unfit.choose_successor(True, lambda: ["n2", "n3"]))
         clock.advance(unfit_leader.FULL_SECONDS)
     assert asked == ["n2", "n3", "n2"]

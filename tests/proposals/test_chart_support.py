@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from chaos.workload.solo import next_build, next_chart, the_chart
-from cluster.proposals.chart_support import announced, supports
+from cluster.proposals.chart_support import encode_supported_charts, supports_chart
 from cluster.raft import wire
 from cluster.raft.driver import Role
 from swoosh.outcome import Code, Refused, Unavailable
@@ -60,7 +60,7 @@ def test_a_chart_is_not_activated_while_a_member_is_unreachable(group: Group) ->
     refused = group.propose(leader.name, activation(group, leader, next_chart()))
     assert isinstance(refused, Refused) and f"{away.name} did not report" in refused.reasons[0]
     away.start()
-    group.run_until(lambda: away.node.health.ready is None)
+    group.run_until(lambda: away.node.health.unready_reason is None)
     assert accepted(group.propose(leader.name, activation(group, leader, next_chart())))
 
 
@@ -80,12 +80,12 @@ def test_a_chart_that_lacks_a_phase_is_not_activated() -> None:
 
 def test_what_a_hello_says_about_a_build() -> None:
     """A node of the first release has one chart, in `chart_hash`, and the reducer version 1."""
-    for version, has_next in (("1", False), (announced(next_build()), True)):
+    for version, has_next in (("1", False), (encode_supported_charts(next_build()), True)):
         said = hello("n0", chart_hash=the_chart().hash, reducer_version=version)
-        assert supports(said, the_chart().hash)
-        assert supports(said, next_chart().hash) is has_next
+        assert supports_chart(said, the_chart().hash)
+        assert supports_chart(said, next_chart().hash) is has_next
     many = next_chart()._replace(others=(the_chart(),) * 100)
-    assert len(announced(many)) <= wire.NAME_MAX
+    assert len(encode_supported_charts(many)) <= wire.NAME_MAX
 
 
 def test_a_build_without_the_chart_only_stores_entries_and_votes_until_it_is_replaced() -> None:
@@ -98,20 +98,20 @@ def test_a_build_without_the_chart_only_stores_entries_and_votes_until_it_is_rep
         group.run_until(lambda: odd.raft.last_index == leader.raft.last_index)
         assert odd.node.machine.position == applied, "its copy counts, what it would compute does not"
         assert (
-            odd.node.health.ready is not None
-            and "this build has" in odd.node.health.ready
+            odd.node.health.unready_reason is not None
+            and "this build has" in odd.node.health.unready_reason
             and not odd.node.health.caught_up
         )
         answer = group.propose(odd.name, group.create("atlas"))
         assert accepted(answer), "it forwards still"
         away.start()
-        group.run_until(lambda: away.node.health.ready is None)
+        group.run_until(lambda: away.node.health.unready_reason is None)
         leader.kill()
         group.run_until(away.is_leader)
         group.run_until(lambda: away.raft.applied_index == away.raft.last_index)
         assert away.node.machine.project(made[0].project) is not None, "elected with its vote"
         restart(group, odd.name, the_chart())
-        group.run_until(lambda: odd.node.health.ready is None)
+        group.run_until(lambda: odd.node.health.unready_reason is None)
         assert odd.node.machine.project("atlas") is not None
 
 
@@ -156,4 +156,4 @@ def test_no_node_answers_if_every_build_lacks_the_chart(group: Group, leader: No
     group.run(5.0)
     answer = group.propose("n0", group.create("atlas"))
     assert isinstance(answer, Unavailable) and not answer.admitted
-    assert all(host.node.health.ready is not None for host in group.live())
+    assert all(host.node.health.unready_reason is not None for host in group.live())

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from cluster.proposals.disk_check import Disk
+from cluster.proposals.disk_check import DiskMonitor
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import Batch
 from swoosh.hashing import digest
@@ -50,13 +50,13 @@ def test_a_leader_with_a_stalled_disk_answers_local_reads_and_refuses_proposals(
     group.run_until(lambda: old.raft.stalled_s is not None)
     group.run(0.1)
     assert old.node.health.reason is not None and old.node.health.reason.startswith("stalled: disk")
-    assert old.node.health.ready is None, "a short stall sends nobody away"
+    assert old.node.health.unready_reason is None, "a short stall sends nobody away"
     waiting = group.ask(old.name, group.create("waiting"))
     asked_at = group.now
     (answer,) = group.answers(waiting)
     assert code_of(answer) is Code.DISK_SLOW
     assert group.now - asked_at < 1.0, "long before its deadline"
-    assert old.node.health.ready is not None and "stalled: disk" in old.node.health.ready
+    assert old.node.health.unready_reason is not None and "stalled: disk" in old.node.health.unready_reason
     assert code_of(group.propose(old.name, group.create("late"))) is Code.DISK_SLOW
     deadline = old.clock.monotonic() + 1.0
     assert group.wait(old.node.reader.read("local", deadline)) is None
@@ -88,9 +88,9 @@ def test_a_leader_with_slow_syncs_hands_over_but_not_again_and_again(group: Grou
 
 def test_an_ordinary_sync_is_no_trouble() -> None:
     stalls = iter((0.01, 0.3))
-    disk = Disk(lambda: next(stalls), lambda: 1 << 40, least=1, patience=1.0)
-    assert disk.trouble is None
-    assert disk.trouble == "stalled: disk; a sync has taken 0.3 s so far"
+    disk = DiskMonitor(lambda: next(stalls), lambda: 1 << 40, min_free_bytes=1, stall_timeout=1.0)
+    assert disk.problem is None
+    assert disk.problem == "stalled: disk; a sync has taken 0.3 s so far"
 
 
 def test_nothing_is_written_to_a_store_during_a_sync(group: Group, leader: NodeHost) -> None:

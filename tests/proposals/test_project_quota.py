@@ -80,7 +80,7 @@ def test_a_stored_count_that_cannot_be_read_is_damage() -> None:
 
 def test_the_quota_applies_to_the_principal_a_node_signs_for() -> None:
     """Otherwise callers of WHOOSH's routes would have no quota, because nodes have none."""
-    solo, creators = Solo(the_chart()), ProjectQuota(the_chart(), [], most=1)
+    solo, creators = Solo(the_chart()), ProjectQuota(the_chart(), [], limit=1)
 
     def wanted(project: str) -> ProposalItem:
         how = {"project": project, "signer": "n1", "behalf": "whoosh:dev"}
@@ -89,4 +89,4 @@ def test_the_quota_applies_to_the_principal_a_node_signs_for() -> None:
     creators.on_applied(solo.apply(wanted("first")))
     trial = Layer(solo.machine, solo.chart)
     trial.judge(Place(solo.machine.position.index + 1, 1, solo.machine.position.stamp_us + 1), wanted("second"))
-    assert "whoosh:dev has created 1" in (creators.excess(trial, Counter()) or "")
+    assert "whoosh:dev has created 1" in (creators.find_excess(trial, Counter()) or "")

@@ -22,9 +22,9 @@ from cluster.proposals.queue import (
     QUEUE_ITEMS_MAX,
     SECONDS_EACH,
     SHORT_ENTRY_MAX,
-    Proposals,
+    ProposalQueue,
 )
-from cluster.proposals.ranks import caller
+from cluster.proposals.ranks import caller_of
 from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
 from cluster.raft.driver import Fate, NoQuorum, NotLeader
 from cluster.raft.wire import COMMAND_BYTES_MAX
@@ -82,7 +82,7 @@ class Leader:
         self.raft = Raft(self.solo)
         self.tasks: set[asyncio.Future[Any]] = set()
         self.creators = ProjectQuota(self.solo.chart, (), most)
-        self.proposals = Proposals(cast(Any, self.raft), self.solo.machine, self.creators, self.clock, self._spawn)
+        self.proposals = ProposalQueue(cast(Any, self.raft), self.solo.machine, self.creators, self.clock, self._spawn)
 
     def _spawn(self, work: Any) -> None:
         task = asyncio.ensure_future(work)
@@ -323,7 +323,7 @@ async def test_an_order_to_accept_the_clocks_waits_while_others_are_refused(lead
     accepting = leader.solo.document(transition, inputs, project=CLUSTER, signer="admin")
     order = await leader.ask(leader.solo.item(accepting))
     assert unavailable(await one(await leader.ask(leader.paused()))) == (Code.CLOCK, False)
-    assert not order.done() and leader.proposals.clocks_being_accepted()
+    assert not order.done() and leader.proposals.has_clock_acceptance()
 
 
 async def test_a_full_queue_refuses_proposals_and_drops_expired_ones(leader: Leader) -> None:
@@ -351,13 +351,13 @@ async def test_new_proposals_are_refused_at_once_while_old_ones_wait_too_long(le
 async def test_new_proposals_are_refused_at_once_if_they_would_wait_too_long(leader: Leader) -> None:
     allowed = int(WAIT_SECONDS_MAX / SECONDS_EACH)
     asked = [await leader.ask(*[leader.stale()] * allowed)]
-    assert leader.proposals.overload(caller(leader.stale())) is None
+    assert leader.proposals.check_overload(caller_of(leader.stale())) is None
     asked.append(await leader.ask(leader.stale()))
-    refusal = leader.proposals.overload(caller(leader.stale()))
+    refusal = leader.proposals.check_overload(caller_of(leader.stale()))
     assert refusal is not None and (refusal.code, refusal.admitted) == (Code.OVERLOADED, False)
     assert f"{allowed + 1} proposals wait already" in refusal.reason
     await leader.gather()
-    assert leader.proposals.overload(caller(leader.stale())) is None
+    assert leader.proposals.check_overload(caller_of(leader.stale())) is None
     assert not any(each.done() for each in asked)
 
 
@@ -392,7 +392,7 @@ async def filling(leader):
     """Let a busy caller queue two proposals while four requests are unread."""
     _ = await leader.ask(leader.created("earlier-0"), leader.created("earlier-1"))
     await projects(leader)
-    leader.proposals.expect(4)
+    leader.proposals.set_unread_requests(4)
     _ = await leader.ask(leader.created("pam-0"), leader.created("pam-1"))
     assert await leader.gather() is None
     leader.raft.kicks = 0
@@ -400,7 +400,7 @@ async def filling(leader):
 
 async def test_an_entry_is_put_off_until_it_has_half_of_the_requests(leader):
     await filling(leader)
-    leader.proposals.expect(3)
+    leader.proposals.set_unread_requests(3)
     assert not leader.raft.kicks
     _ = await leader.ask(leader.created("pam-2"))
     assert leader.raft.kicks
@@ -409,7 +409,7 @@ async def test_an_entry_is_put_off_until_it_has_half_of_the_requests(leader):
 
 async def test_an_entry_is_made_once_the_expected_requests_were_refused(leader):
     await filling(leader)
-    leader.proposals.expect(0)
+    leader.proposals.set_unread_requests(0)
     assert leader.raft.kicks and await projects(leader) == ["pam-0", "pam-1"]
 
 
@@ -529,7 +529,7 @@ async def test_an_entry_with_notes_does_not_exceed_it_either(leader: Leader) -> 
     voters = tuple(f"{number:064x}" for number in range(6_500))
     asked = await leader.ask(leader.created("p", "x" * 60_000)._replace(voters=voters))
     note = DeliveredItem("bubble", tuple((f"{number:064}", number) for number in range(1_000)))
-    leader.proposals.note(note, lambda committed: None)
+    leader.proposals.enqueue_note(note, lambda committed: None)
     noted, proposed = await leader.gather(), await leader.gather()
     assert noted is not None and proposed is not None and len(noted) + len(proposed) > COMMAND_BYTES_MAX
     await leader.commit()

@@ -48,10 +48,10 @@ def send(group: Group, name: str, document: dict[str, Any]) -> Answer:
     node = group.node(name)
 
     async def take() -> list[Answer]:
-        item = node.admission.proposal(document)
+        item = node.admission.check_proposal(document)
         assert not isinstance(item, Refused), item
         deadline = node.clock.monotonic() + 10
-        grave = quarantining(node.secret_check.look(document))
+        grave = quarantining(node.secret_check.scan_request(document))
         if not grave:
             return await node.submitter.submit([item], deadline)
         refused = await node.secret_check.refuse(document, grave, deadline, dry_run=False)
@@ -112,10 +112,10 @@ def test_the_leader_records_its_policy_and_nodes_with_another_one_report_it(grou
     group.answers(group.loop.create_task(observed()))
     group.converge()
     for host in group.live():
-        assert host.node.secret_check.document()["leader"] == {"version": "built-in", "hash": BUILT_IN.hash}
-        assert host.node.secret_check.document()["agrees"]
+        assert host.node.secret_check.build_status()["leader"] == {"version": "built-in", "hash": BUILT_IN.hash}
+        assert host.node.secret_check.build_status()["agrees"]
         host.node.secret_check.scanner.policy = other
-        assert not host.node.secret_check.document()["agrees"]
+        assert not host.node.secret_check.build_status()["agrees"]
 
 
 async def test_a_policy_fact_that_the_cluster_refuses_is_reported() -> None:

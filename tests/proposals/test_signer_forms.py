@@ -38,7 +38,7 @@ class House:
         """Signed by a person under the spelling; as the node takes it."""
         document = self.solo.document(transition, inputs, signer=self.spelled(by), **how)
         covered = signing.proposal_preimage(document, self.solo.machine.cluster_id)
-        item = self.admission.proposal({**document, "signature": signing.sign(self.solo.keys[by], covered)})
+        item = self.admission.check_proposal({**document, "signature": signing.sign(self.solo.keys[by], covered)})
         assert not isinstance(item, Refused), item
         assert entry.signers_of(item) == [self.solo.principals[by]]
         (outcome,) = self.solo.apply(item).outcomes
@@ -66,7 +66,7 @@ def test_batches_accept_every_form_of_a_signer(form: str) -> None:
         for number, name in enumerate(names)
     ]
     signature = signing.sign(solo.keys["pam"], signing.batch_preimage(members, solo.machine.cluster_id))
-    item = house.admission.batch({"proposals": members, "signer": house.spelled("pam"), "signature": signature})
+    item = house.admission.check_batch({"proposals": members, "signer": house.spelled("pam"), "signature": signature})
     assert not isinstance(item, Refused), item
     assert all(isinstance(outcome, Accepted) for outcome in solo.apply(item).outcomes)
 
@@ -78,7 +78,7 @@ def test_facts_accept_every_form_of_signer_and_subject(form: str) -> None:
     about = {"kind": "agent", "subject": house.spelled("alice"), "body": {"name": "al"}}
     document = {**now, **about, "provider": house.spelled("probe")}
     covered = signing.fact_preimage(document, solo.machine.cluster_id)
-    item = house.admission.fact({**document, "signature": signing.sign(solo.keys["probe"], covered)})
+    item = house.admission.check_fact({**document, "signature": signing.sign(solo.keys["probe"], covered)})
     assert isinstance(item, FactItem), item
     (outcome,) = solo.apply(item).outcomes
     assert isinstance(outcome, FactAccepted)

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 
 from chaos.workload.solo import Solo, the_chart
-from cluster.proposals.turns import TURN_SECONDS, Turns
+from cluster.proposals.turns import TURN_SECONDS, TurnScheduler
 from cluster.runtime.clock import ManualClock
 from swoosh.entry import Item
 from swoosh.outcome import Accepted, Answer, Refused
@@ -52,7 +52,7 @@ class Desk:
 
     def __init__(self) -> None:
         self.solo, self.clock = Solo(the_chart()), ManualClock()
-        self.turns = Turns(self.solo.machine, self.clock, self._judge)
+        self.turns = TurnScheduler(self.solo.machine, self.clock, self._judge)
         self.old = self.solo.head()
 
     async def _judge(self, items: Sequence[Item], deadline: float) -> list[Answer]:
@@ -136,6 +136,6 @@ async def test_everyone_is_answered_when_the_leader_steps_down() -> None:
     desk = Desk()
     await desk.ask("other")
     asked = await waiting(desk, "a", "b", "c")
-    desk.turns.end()
+    desk.turns.release_all()
     await turns(10)
     assert [newest(each) for each in asked] == [desk.solo.head()] * 3

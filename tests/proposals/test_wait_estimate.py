@@ -1,13 +1,13 @@
 """A queue refuses newcomers as soon as they would wait too long, however fast it is."""
 
-from cluster.proposals.wait_estimate import MANY, WAIT_SECONDS_MAX, WaitEstimate
+from cluster.proposals.wait_estimate import MEASURED_QUEUE_MIN, WAIT_SECONDS_MAX, WaitEstimate
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code
 
 
 def most(pace: WaitEstimate) -> int:
     """The length of the queue at which newcomers are refused."""
-    return next(waiting for waiting in range(100_000) if pace.refusal(waiting) is not None)
+    return next(waiting for waiting in range(100_000) if pace.check_overload(waiting) is not None)
 
 
 def test_the_limit_follows_the_pace_of_the_queue() -> None:
@@ -17,23 +17,23 @@ def test_the_limit_follows_the_pace_of_the_queue() -> None:
     came = clock.monotonic()
     clock.advance(1.0)
     for _ in range(200):
-        pace.on_left(came, ahead=2_000)
+        pace.record_wait(came, ahead=2_000)
     assert 1_990 < most(pace) / WAIT_SECONDS_MAX < 2_010, "2,000 a second"
-    pace.on_left(came, ahead=1)
+    pace.record_wait(came, ahead=1)
     assert 1_990 < most(pace) / WAIT_SECONDS_MAX < 2_010, "it came before the others"
     clock.advance(9.0)
     for _ in range(200):
-        pace.on_left(came, ahead=MANY)
+        pace.record_wait(came, ahead=MEASURED_QUEUE_MIN)
     assert most(pace) / WAIT_SECONDS_MAX < 14
-    pace.on_left(came, ahead=MANY - 1)
+    pace.record_wait(came, ahead=MEASURED_QUEUE_MIN - 1)
     assert most(pace) == WAIT_SECONDS_MAX / 0.01 + 1, "the queue is short again, so it may be as fast as expected"
 
 
 def test_a_queue_that_stands_still_takes_no_one() -> None:
     clock = ManualClock()
     pace, oldest = WaitEstimate(clock, expected=0.01), clock.monotonic()
-    assert pace.refusal(1, oldest) is None
+    assert pace.check_overload(1, oldest) is None
     clock.advance(WAIT_SECONDS_MAX + 0.5)
-    refusal = pace.refusal(1, oldest)
+    refusal = pace.check_overload(1, oldest)
     assert refusal is not None and (refusal.code, refusal.admitted) == (Code.OVERLOADED, False)
     assert refusal.reason == "1 proposals wait already, and one more would wait for 4.5 s"

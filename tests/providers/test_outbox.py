@@ -243,13 +243,13 @@ async def test_work_that_begins_anew_during_a_delivery_delivers_the_rest(works: 
     answer = works.outside.request
     works.outside.request = lambda call: asyncio.Future()  # type: ignore[assignment, method-assign, return-value]
     work = LeaderWork(works.clock, asyncio.ensure_future, dict, boots_default=False)
-    work.begin(works.leadership, [works.provider])
+    work.start(works.leadership, [works.provider])
     await works.pass_time(1)
     works.outside.request = answer  # type: ignore[method-assign]
     works.lead()
-    work.begin(works.leadership, [works.provider])
+    work.start(works.leadership, [works.provider])
     await works.pass_time(1)
-    work.end()
+    work.stop()
     apollo = works.solo.machine.project("apollo")
     assert apollo is not None and works.outside.of("apollo") == list(range(1, apollo.seq + 1))
 

@@ -64,7 +64,7 @@ class Directed(MemberSimulation):
     def prepare(self, wanted):
         """Begin a change, and return the inputs of its seal when that is due."""
         assert isinstance(self.begin(wanted), Accepted)
-        document = self.node(self.leader).member_change.document
+        document = self.node(self.leader).member_change.build_status
         self.until(lambda: not document()["waiting_for"])
         return {name: document()[name] for name in ("begun_at", "ready")}
 
@@ -177,7 +177,7 @@ def test_a_removed_node_that_returns_learns_only_of_its_removal():
         term, sealed_at = s.node(staying).raft.term, max(s.context.configurations)
         s.hosts[gone].start()
         s.rest(4)
-        assert "removed from the cluster" in s.node(gone).health.ready
+        assert "removed from the cluster" in s.node(gone).health.unready_reason
         assert (s.node(gone).raft.last_index, s.node(staying).raft.term) == (sealed_at, term)
         peers = PeerHttp(s.context, gone, s.context.clock)
         assert [index for _, index, _ in s.wait(FETCH.ask(peers, "n3", sealed_at)).entries] == [sealed_at]
@@ -260,7 +260,7 @@ def test_a_crash_at_every_write_and_message_from_the_seal_to_the_finish(victim):
         host = s.hosts[{"leader": s.leader, "staying": wanted[0], "new": "n3"}[victim]]
         host.kill_within(len(crashes))
         s.spawn(s.operator.propose(SEALED, seal))
-        s.until(lambda: not host.process or not s.node("n4").member_change.document())
+        s.until(lambda: not host.process or not s.node("n4").member_change.build_status())
         crashes.append(host.process is None)
         host.kill()
         host.start()

@@ -135,4 +135,4 @@ def test_a_project_counts_for_its_creator_after_its_first_record_has_left(solo):
         Place(at.index + 1, at.term, at.stamp_us + 1),
         solo.item(solo.document("PROJECT_CREATED", {"brief": "b"}, project="two")),
     )
-    assert "has created 1 projects" in quota.excess(trial, Counter())
+    assert "has created 1 projects" in quota.find_excess(trial, Counter())

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from chaos.simulation.mutants import Mutant, wrap
 from cluster.http import peer_app
 from cluster.node.address_book import AddressBook
-from cluster.node.catch_up import CatchUp, Fetched
+from cluster.node.catch_up import CatchUp, FetchedEntries
 from cluster.node.change_readiness import ChangeReadiness
 from cluster.node.leader_work import LeaderWork
 from cluster.raft import journal
@@ -77,10 +77,10 @@ def _begin_terms_anew() -> None:
 
 
 def _keep_the_seal() -> None:
-    def make(hand_out: Any) -> Any:
-        return lambda self, *asked: Fetched([], 0) if self._greetings.is_removed else hand_out(self, *asked)
+    def make(serve_entries: Any) -> Any:
+        return lambda self, *asked: FetchedEntries([], 0) if self._greetings.is_removed else serve_entries(self, *asked)
 
-    wrap(CatchUp, "hand_out", make)
+    wrap(CatchUp, "serve_entries", make)
 
 
 def _reuse_names() -> None:
@@ -103,7 +103,7 @@ def _skip_keys(revoked: bool) -> None:
 MUTANTS = {
     "seal-before-catching-up": Mutant(
         "a change is sealed although a next member is not ready",
-        _instead(ChangeReadiness, "objection", _nothing),
+        _instead(ChangeReadiness, "find_objection", _nothing),
         NEVER_READY,
     ),
     "vote-while-catching-up": Mutant(
@@ -124,7 +124,7 @@ MUTANTS = {
         "old members answer the reads that wait at the seal", _instead(Reads, "close", _answer_reads), OLD_LEADER
     ),
     "call-after-the-seal": Mutant(
-        "a removed leader goes on calling outside systems", _instead(LeaderWork, "end", _nothing), HANDS_OUT
+        "a removed leader goes on calling outside systems", _instead(LeaderWork, "stop", _nothing), HANDS_OUT
     ),
     "forget-the-epoch": Mutant(
         "a node votes without having stored its new configuration", _instead(journal, "_put_epoch", _nothing), HANDS_OUT
@@ -139,7 +139,7 @@ MUTANTS = {
     ),
     "members-from-the-file": Mutant(
         "a node knows only the nodes in its configuration",
-        partial(wrap, AddressBook, "follow", lambda follow: lambda book, _: follow(book, Members())),
+        partial(wrap, AddressBook, "update", lambda follow: lambda book, _: follow(book, Members())),
         MISSED,
     ),
     "reuse-names": Mutant("the name of a removed node can be used again", _reuse_names, RETURNS),

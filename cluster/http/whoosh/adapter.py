@@ -266,7 +266,7 @@ async def _propose_once(
         behalf=call.principal,
         in_log_time=in_log_time,
     )
-    admitted = await checks.admit(request, partial(node.admission.proposal, signed_here=True), [document])
+    admitted = await checks.admit(request, partial(node.admission.check_proposal, signed_here=True), [document])
     [answer] = await transition.submit(request, admitted)
     if isinstance(answer, Refused) and answer.code is Code.IDEM_KEY_REUSED and is_known_by_key:
         # Only this request has this key: another node received it too, and read the project at another moment.

@@ -117,7 +117,7 @@ async def _report(
     if held is not None and held.body == body and _is_recent(node, held):
         return held, None
     item = node.signer.sign_fact(KIND, call.principal, body, lives_ms=life_ms)
-    [admitted] = await checks.admit(request, node.admission.fact, [msgspec.json.decode(item.sent)])
+    [admitted] = await checks.admit(request, node.admission.check_fact, [msgspec.json.decode(item.sent)])
     [answer] = await transition.submit(request, [admitted])
     if tries > 1 and isinstance(answer, Refused) and answer.code is Code.FACT_REFUSED:
         return await _report(request, call, content_of, tries - 1)
@@ -179,7 +179,7 @@ async def get_assignment(request: web.Request) -> web.Response:
     index = await reading.projects(request)
     seats = [
         _assigned(node, agent, name, member.role)
-        for name in index.of_member(known.subject)
+        for name in index.find_by_council_member(known.subject)
         for member in index.regions(name).council.members
         if member.principal == known.subject
     ]

@@ -16,7 +16,7 @@ from cluster.http import responses
 from cluster.http.request import NODE, deadline
 from cluster.http.whoosh import adapter, agents, descriptions, reading
 from cluster.http.whoosh.adapter import AlreadyDone, Call, Decision, Generation, Intent
-from cluster.node.automatic_votes import formation_inputs, profiles
+from cluster.node.automatic_votes import build_council_inputs, formation_inputs
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.role_profiles import RoleProfile, resolve_profile
@@ -122,7 +122,10 @@ def _intent(node: Node, project: Project, wanted: Opportunity) -> Intent | web.R
     if regions.council.electorate and regions.council.formation is None:
         do = "somebody with a key signs COUNCIL_PROFILES_LOADED, which names the electors"
         return responses.conflict(f"{project.id} has electors of its own, and the nodes would replace them", help=do)
-    inputs, says = profiles(node.machine.registry, wanted.roles, wanted.formation), _said(project.id, wanted)
+    inputs, says = (
+        build_council_inputs(node.machine.registry, wanted.roles, wanted.formation),
+        _said(project.id, wanted),
+    )
     asked = _asked(project.id, wanted)
     return Intent("COUNCIL_PROFILES_LOADED", inputs, generation, repeats, says, asked=asked, late=wanted.late)
 

@@ -92,7 +92,7 @@ async def by_repository(request: web.Request, spelled: tuple[str, ...]) -> str |
         regions = index.regions(name)
         return regions.lifecycle.phase == "TERMINATED", regions.meta.repository not in spelled, name
 
-    return min({name for address in spelled for name in index.of_repository(address)}, key=rank, default=None)
+    return min({name for address in spelled for name in index.find_by_repository(address)}, key=rank, default=None)
 
 
 # --- sources ----------------------------------------------------------------------------------------------------------

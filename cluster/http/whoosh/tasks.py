@@ -61,7 +61,7 @@ async def get_tasks(request: web.Request) -> web.Response:
     index = request.app[TASKS]
     await index.refresh()
     keys, counts = reading.page(request, index.by_status[wanted] if wanted else index.all)
-    shown = [view(key.project, index.regions(key.project), key.name, index.task(key)) for key in keys]
+    shown = [view(key.project, index.regions(key.project), key.name, index.get_task(key)) for key in keys]
     return responses.ok({"tasks": shown, **counts, **({"removed": index.removed} if index.removed else {})})
 
 

@@ -220,11 +220,11 @@ async def test_elections_a_change_of_members_and_what_ends_soon(page, context):
     desk, day = Desk(), 86_400
     now = desk.clock.wall_us() // 1_000_000
     for term, leader in ((3, "n2"), (4, None), (5, "n1")):
-        desk.elections.note(term, leader)
+        desk.elections.record_leader(term, leader)
     change = {"stage": "catching_up", "members": ["n1", "n2", "n4"], "adding": ["n4"], "removing": ["n3"]}
     change["waiting_for"] = {"n4": f"cannot be reached: {MARKUP}"}
     license = {"id": "ours", "status": "active", "valid_until": now + 10 * day + 600, "grace_until": now + 11 * day}
-    desk.member_change.document, desk.license.document = lambda: change, lambda: license
+    desk.member_change.build_status, desk.license.document = lambda: change, lambda: license
     desk.caller_certificate = SimpleNamespace(expires_at=now + 20 * day + 600)
     async with serving(desk, context) as url:
         await page.goto(f"{url}#/cluster")
@@ -244,7 +244,7 @@ async def test_elections_a_change_of_members_and_what_ends_soon(page, context):
 
 async def test_a_cold_node_says_why(page, context, watch):
     watch.expect("status of 503")
-    async with serving(Desk(caught_up=False, missing=["the log is being replayed"]), context) as url:
+    async with serving(Desk(caught_up=False, unready_reasons=["the log is being replayed"]), context) as url:
         await page.goto(url)
         await shows(page, "#verdict", "This node is catching up: the log is being replayed")
 

@@ -6,25 +6,25 @@ import structlog
 
 from cluster.runtime.clock import Clock
 
-TROUBLE_SECONDS = 3.0
+UNHEALTHY_SECONDS = 3.0
 """A problem that ends sooner is not logged."""
 
 _log = structlog.get_logger(__name__)
 
 
-class TroubleLog:
-    """Call `note` regularly with what is wrong, or None."""
+class HealthLog:
+    """Logs when the node has been unhealthy for a few seconds, and when it recovers. Call `update` regularly."""
 
     def __init__(self, clock: Clock) -> None:
-        self._clock, self._well_at, self._logged = clock, clock.monotonic(), False
+        self._clock, self._healthy_at, self._logged = clock, clock.monotonic(), False
 
-    def note(self, reason: str | None) -> None:
-        """Log a change that lasts."""
+    def update(self, reason: str | None) -> None:
+        """Take the node's current problem, or None if it is healthy, and log a problem that lasts or has ended."""
         now = self._clock.monotonic()
         if reason is None:
             if self._logged:
                 _log.info("well again")
-            self._well_at, self._logged = now, False
-        elif now - self._well_at >= TROUBLE_SECONDS and not self._logged:
+            self._healthy_at, self._logged = now, False
+        elif now - self._healthy_at >= UNHEALTHY_SECONDS and not self._logged:
             self._logged = True
             _log.warning("not well", reason=reason)
