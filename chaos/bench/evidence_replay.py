@@ -14,10 +14,10 @@ from tempfile import TemporaryDirectory
 
 import click
 
-from cluster.agents.evidence.checker import GitChecker
-from cluster.agents.evidence.examiner import Examiner, Failed, Work
-from cluster.agents.evidence.policy.conclusions import EvidenceMode, conclude
-from cluster.agents.evidence.policy.diff import Diff
+from cluster.agents.evidence.checker import GitEvidenceChecker
+from cluster.agents.evidence.examiner import ExaminationFailure, ExaminedWork, Examiner
+from cluster.agents.evidence.policy.conclusions import EvidenceMode, build_evidence
+from cluster.agents.evidence.policy.diff import ClassifiedDiff
 from cluster.agents.git.command import git
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
@@ -35,14 +35,14 @@ class Replay:
 
     def __init__(self, workspaces: Workspaces, rules: TaskRules) -> None:
         self._home, self._rules = workspaces.home, rules
-        self._examiner = Examiner(GitChecker(workspaces, CHECK_SECONDS), EvidenceMode.ON)
+        self._examiner = Examiner(GitEvidenceChecker(workspaces, CHECK_SECONDS), EvidenceMode.ON)
 
-    async def examine(self, base: str, commit: str) -> Evidence | Failed:
+    async def examine(self, base: str, commit: str) -> Evidence | ExaminationFailure:
         """What would be recorded with this change, or why it would go back."""
         inspection = await Inspector(self._home, SystemClock(), base, Project()).inspect(commit)
-        diff = Diff(inspection.changes, self._rules)
-        results = await self._examiner.examine(Work(base, commit, diff, self._rules))
-        return results if isinstance(results, Failed) else conclude(BoardTask(commit), diff, results)
+        diff = ClassifiedDiff(inspection.changes, self._rules)
+        results = await self._examiner.examine(ExaminedWork(base, commit, diff, self._rules))
+        return results if isinstance(results, ExaminationFailure) else build_evidence(BoardTask(commit), diff, results)
 
 
 async def _replay(clone: Path, rules: TaskRules, commits: int, root: Path) -> None:
@@ -54,7 +54,7 @@ async def _replay(clone: Path, rules: TaskRules, commits: int, root: Path) -> No
         commit, base = ids.split()[:2]
         print(commit[:10], subject, flush=True)
         result = await replay.examine(base, commit)
-        if isinstance(result, Failed):
+        if isinstance(result, ExaminationFailure):
             print("    goes back:", result.reason.splitlines()[0])
             counts["went back"] += 1
             continue

@@ -13,7 +13,7 @@ import msgspec
 
 from chaos.workload.merges import take, write_night
 from cluster.agents.git.command import Git
-from cluster.agents.take.taker import Request
+from cluster.agents.take.taker import TakeOptions
 from cluster.chaos.programs import Trouble
 from cluster.chaos.result import Ending
 from swoosh.client.tasks import Seen
@@ -63,7 +63,7 @@ async def _measure(count: int, has_moved: bool, directory: Path) -> Row:
         await git("add", "mine")
         await git("commit", "--message", "Mine")
     began = _cpu_seconds()
-    taken = await take(git.folder, Seen(TaskRules("main"), tasks), Request(), print)
+    taken = await take(git.folder, Seen(TaskRules("main"), tasks), TakeOptions(), print)
     seconds = _cpu_seconds() - began
     await git("switch", "--detach", taken.start)
     began = _cpu_seconds()

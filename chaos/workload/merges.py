@@ -16,7 +16,7 @@ from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.receipts.audit import MERGER_EMAIL
-from cluster.agents.take.taker import Request, Taken, Taker
+from cluster.agents.take.taker import TakeOptions, Taker, TakeResult
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import SystemClock
 from swoosh.client.tasks import Seen
@@ -46,8 +46,8 @@ def write_night(checkout: Path, count: int) -> dict[str, BoardTask]:
 
 
 async def take(
-    checkout: Path, board: Seen, request: Request, say: Callable[[str], None], queue: MergeQueue | None = None
-) -> Taken:
+    checkout: Path, board: Seen, request: TakeOptions, say: Callable[[str], None], queue: MergeQueue | None = None
+) -> TakeResult:
     """What `swoosh take` does once it has read the board, with the admin's key."""
     workspaces = Workspaces(await find_home(checkout), SystemClock(), SandboxMode.OFF)
     signer, key = (receipts.identity("admin", "admin", None),), receipts.KEYS["admin"]

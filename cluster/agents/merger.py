@@ -24,15 +24,15 @@ from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.following.driver import FOLLOWING_WARNINGS, FollowingDriver
 from cluster.agents.forges.interface import Forge
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.merge_queue.batches import Batches
+from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merge_queue.driver import MergeQueueDriver
 from cluster.agents.merging.interfaces import REMOTE_POLL_SECONDS, MergeRepository
-from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
-from cluster.agents.merging.messages import Messages
-from cluster.agents.merging.notes import BLOCKING, Notes
-from cluster.agents.merging.progress import Progress
-from cluster.agents.merging.recorded_checks import RecordedChecks
-from cluster.agents.merging.warnings import Warnings
+from cluster.agents.merging.log import MergerLog, NotRecorded, QueueSnapshot
+from cluster.agents.merging.messages import MergeMessageWriter
+from cluster.agents.merging.notes import BLOCKING_PROBLEMS, MergerReporter
+from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.recorded_checks import CheckRecorder
+from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.merging.target import Target
 from cluster.agents.policy.rules import CHECK_SECONDS
@@ -67,7 +67,7 @@ class _MergerRole(Enum):
     STANDS_BY = auto()
 
 
-_BLOCKS_FOLLOWING = (*FOLLOWING_WARNINGS, Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, *BLOCKING)
+_BLOCKS_FOLLOWING = (*FOLLOWING_WARNINGS, Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, *BLOCKING_PROBLEMS)
 _OBSOLETE_WARNINGS = {_MergerRole.MERGES: PULL_REQUEST_WARNINGS, _MergerRole.DELIVERS: FOLLOWING_WARNINGS}
 """The warnings that no longer apply once the project's rules give mergers this role."""
 
@@ -97,11 +97,19 @@ class Merger:
         delivery: Delivery | None = None,
         reports_events: bool = True,
     ) -> None:
-        self._board, self._repository, self._clock, self._warnings = board, repository, clock, Warnings(board, notify)
-        notes = self._notes = Notes(self._warnings, notify, tells_news=reports_events)
-        log = self._log = QueueLog(board, notes, repository.machine)
-        messages, checks = Messages(board, self._warnings), RecordedChecks(repository, log, notes, clock, check_seconds)
-        self._batches = Batches(repository, log, checks, notes, clock)
+        self._board, self._repository, self._clock, self._warnings = (
+            board,
+            repository,
+            clock,
+            MergerWarnings(board, notify),
+        )
+        notes = self._notes = MergerReporter(self._warnings, notify, reports_events=reports_events)
+        log = self._log = MergerLog(board, notes, repository.machine)
+        messages, checks = (
+            MergeMessageWriter(board, self._warnings),
+            CheckRecorder(repository, log, notes, clock, check_seconds),
+        )
+        self._batches = BatchTester(repository, log, checks, notes, clock)
         self._target = TargetKeeper(repository, log, checks, notes, clock)
         self._queue = MergeQueueDriver(repository, log, self._target, self._batches, messages)
         self._following = FollowingDriver(repository, log, self._target, messages, notes)
@@ -121,8 +129,8 @@ class Merger:
     @property
     def is_following_blocked(self) -> bool:
         """Whether the user's newest commits are blocked from reaching the target, so that waiting is pointless."""
-        warned = (self._warnings.has(code) for code in _BLOCKS_FOLLOWING)
-        return self._notes.delay_of_all is not None or self._standby.reason is not None or any(warned)
+        warned = (self._warnings.is_active(code) for code in _BLOCKS_FOLLOWING)
+        return self._notes.global_delay is not None or self._standby.reason is not None or any(warned)
 
     def unrecorded_warnings(self) -> list[MergeWarning]:
         """Return the current warnings that the cluster cannot record. All other warnings are on the board."""
@@ -146,7 +154,7 @@ class Merger:
                     await self._work_on_changes()
                     continue
             why = f"another helper merges in {self._repository.location}; this one goes on when it ends"
-            self._notes.delay(MergeWarning(Problem.OTHER_MERGER, why))
+            self._notes.add_delay(MergeWarning(Problem.OTHER_MERGER, why))
             await self._clock.sleep(POLL_SECONDS)
 
     async def catch_up(self) -> None:
@@ -205,33 +213,33 @@ class Merger:
     async def _run_passes(self) -> None:
         """Run passes until nothing is due, and then record on the board why tasks are waiting."""
         self._idle_at, role = None, self._role
-        self._batches.start_over()
+        self._batches.reset_errors()
         try:
-            while await self._run_pass() is Progress.CHANGED:
+            while await self._run_pass() is PassOutcome.CHANGED:
                 pass
         except (NotRecorded, Unavailable) as error:
-            self._notes.delay(MergeWarning(Problem.CLUSTER_ERROR, str(error)))
+            self._notes.add_delay(MergeWarning(Problem.CLUSTER_ERROR, str(error)))
         except (RepositoryError, OSError) as error:
-            self._notes.delay(MergeWarning(Problem.REPOSITORY_ERROR, str(error)))
+            self._notes.add_delay(MergeWarning(Problem.REPOSITORY_ERROR, str(error)))
         if self._role is role and role is not _MergerRole.STANDS_BY:
             with suppress(NotRecorded, Unavailable):
-                await self._log.explain()
+                await self._log.record_delays()
             if not self._warnings.are_recorded:
                 self._idle_at = None
 
-    async def _run_pass(self) -> Progress:
+    async def _run_pass(self) -> PassOutcome:
         """Read the board, and do the next piece of work that is due."""
         self._notes.begin_pass()
         if hold := await self._board.hold():
-            self._notes.delay(MergeWarning(Problem.PROJECT_HELD, f"nothing is merged now, because {hold}"))
-            return Progress.BLOCKED
+            self._notes.add_delay(MergeWarning(Problem.PROJECT_HELD, f"nothing is merged now, because {hold}"))
+            return PassOutcome.BLOCKED
         snapshot = await self._log.read()
         if await self._rule.record(snapshot.rules):
-            return Progress.CHANGED
+            return PassOutcome.CHANGED
         if (role := self._choose_role(snapshot.rules)) is not self._role:
             self._role = role
             self._standby.reset()
-            return Progress.BLOCKED
+            return PassOutcome.BLOCKED
         if role is _MergerRole.STANDS_BY:
             return await self._standby.explain(snapshot)
         for each in snapshot.queue.warnings or ():
@@ -243,17 +251,17 @@ class Merger:
             else self._run_merge_pass(snapshot)
         )
 
-    async def _run_merge_pass(self, snapshot: Snapshot) -> Progress:
+    async def _run_merge_pass(self, snapshot: QueueSnapshot) -> PassOutcome:
         """Do the next piece of work that is due in a project without pull requests."""
         target = await self._target.read(snapshot.rules)
         reconcile = partial(self._target.reconcile, rebuild=self._following.follow_rewrite)
         for part in (reconcile, self._queue.record_merges, self._following.follow, self._queue.advance):
-            if (progress := await part(snapshot, target)) is not Progress.NOTHING:
+            if (progress := await part(snapshot, target)) is not PassOutcome.NOTHING:
                 return progress
         if not snapshot.waiting:
             self._idle_at = target
-            self._notes.all_done()
-        return Progress.NOTHING
+            self._notes.forget_printed_delays()
+        return PassOutcome.NOTHING
 
     # --- the role -----------------------------------------------------------------------------------------------------
 

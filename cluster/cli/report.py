@@ -85,7 +85,7 @@ def _report(repository: Path, output: str, *, stop_first: bool) -> None:
 
 def _diff(repository: Path, output: str) -> None:
     from cluster.agents.local import background, records
-    from cluster.agents.take.outstanding import whole_change
+    from cluster.agents.take.outstanding import compare_with_merged_work
     from cluster.cli.forge_options import use_known_forge
     from cluster.cli.task_diff import Change, change_of, print_change
 
@@ -96,7 +96,7 @@ def _diff(repository: Path, output: str) -> None:
         if known is None:
             raise FileNotFoundError(f"no report is stored for {home.top}; run `swoosh up`")
         await use_known_forge(home)
-        return await change_of(home, await whole_change(home, known.board.rules))
+        return await change_of(home, await compare_with_merged_work(home, known.board.rules))
 
     try:
         change = run(go())

@@ -29,7 +29,7 @@ from cluster.agents.policy.text import SHORT, counted, one_line
 from cluster.agents.policy.views.needs import Need, Needs
 from cluster.agents.policy.views.source import Source
 from cluster.agents.revert.request import revert_task
-from cluster.agents.take.outstanding import outstanding
+from cluster.agents.take.outstanding import read_outstanding_work
 from cluster.cli.acting import perform
 from cluster.cli.board import ask, ask_with_git, now_ms, users_home, your_key
 from cluster.cli.choices import Choice, choose, is_interactive
@@ -150,7 +150,7 @@ class Session:
 
     def _result(self, snapshot: Snapshot) -> Result:
         try:
-            return result_of(snapshot.board, run(outstanding(self.home, snapshot.board, snapshot.queue)))
+            return result_of(snapshot.board, run(read_outstanding_work(self.home, snapshot.board, snapshot.queue)))
         except (RepositoryError, OSError) as error:
             say(f"All merged work counts as not taken, since git could not tell: {error}")
             return result_of(snapshot.board, None)

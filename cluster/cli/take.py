@@ -17,7 +17,7 @@ from cluster.agents.receipts.format import Identity
 from cluster.agents.receipts.registry import Registry
 from cluster.agents.receipts.writing import certificate_chain
 from cluster.agents.take.destination import CheckoutUnfinished
-from cluster.agents.take.taker import CheckState, Request, Taken, Taker
+from cluster.agents.take.taker import TakeCheckState, TakeOptions, Taker, TakeResult
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.sandbox import choose
 from cluster.cli.agent import check_timeout_option
@@ -34,11 +34,11 @@ from swoosh.client.tasks import Seen
 from swoosh.state import MergeQueue
 
 _CHECKS = {
-    CheckState.NOT_NEEDED: "The project has no check.",
-    CheckState.PASSED_IN_QUEUE: "The merge queue has checked exactly these files.",
-    CheckState.DUE: "The check would run first, since these files were never checked together.",
-    CheckState.PASSED: "The check has passed.",
-    CheckState.SKIPPED: "These files were never checked together.",
+    TakeCheckState.NOT_NEEDED: "The project has no check.",
+    TakeCheckState.PASSED_IN_QUEUE: "The merge queue has checked exactly these files.",
+    TakeCheckState.DUE: "The check would run first, since these files were never checked together.",
+    TakeCheckState.PASSED: "The check has passed.",
+    TakeCheckState.SKIPPED: "These files were never checked together.",
 }
 
 
@@ -83,7 +83,7 @@ def take(
     if branch is not None and not branch:
         raise click.BadParameter("the name is empty", param_hint="--branch")
     home = users_home("take")
-    request = Request(
+    request = TakeOptions(
         tasks, branch, dry_run=dry_run, again=again, signoff=signoff, sign=sign, may_prompt=sys.stdin.isatty(),
         runs_hooks=not no_verify, runs_check=not no_check, check_seconds=check_timeout,
     )  # fmt: skip
@@ -93,7 +93,7 @@ def take(
         await registry.refresh()
         return *await Board(client, project).read_with_queue(), certificate_chain(key.principal, registry)
 
-    async def go(board: Seen, queue: MergeQueue, signer: tuple[Identity, ...]) -> Taken:
+    async def go(board: Seen, queue: MergeQueue, signer: tuple[Identity, ...]) -> TakeResult:
         mode = await choose(SandboxMode(sandbox) if sandbox else _last_sandbox(home), SandboxMode.PROTECT, say)
         return await Taker(
             Workspaces(home, SystemClock(), mode), board, queue, signer, key.sign_statement, request, say
@@ -117,7 +117,7 @@ def _last_sandbox(home: Home) -> SandboxMode | None:
     return SandboxMode(mode) if mode else None
 
 
-def _lines(taken: Taken, request: Request) -> Iterator[str]:
+def _lines(taken: TakeResult, request: TakeOptions) -> Iterator[str]:
     if not taken.commits:
         yield "There is nothing to take. `swoosh report` shows the work that is not merged yet."
         return

@@ -21,7 +21,7 @@ from swoosh.client import Board, Client, Key
 from swoosh.state import MergeWarning, RebuildChoice
 
 if TYPE_CHECKING:
-    from cluster.agents.target_branch.policy.reset import Reset
+    from cluster.agents.target_branch.policy.reset import ResetPlan
 
 _ANSWERED = {
     RebuildChoice.KEEP: "To be carried over",
@@ -51,18 +51,18 @@ def reset(connection: Connection, project: str, key: Key, revision: str | None, 
     and commits, and asks first. The discarded work stays on a branch swoosh/discarded/….
     """
     from cluster.agents.merging.repository import GitMergeRepository
-    from cluster.agents.target_branch.policy.reset import reset_lines
+    from cluster.agents.target_branch.policy.reset import describe_reset
     from cluster.agents.target_branch.reset import TargetResetter
 
     home = users_home("target reset")
 
-    async def plan(client: Client) -> tuple[TargetResetter, Reset | None]:
+    async def plan(client: Client) -> tuple[TargetResetter, ResetPlan | None]:
         board, queue = await Board(client, project).read_with_queue()
         if not await records_merges(client, queue):
             fail(f"{OLDER_CHART}. Until then, move the branch with git, and use `swoosh task retry` for its tasks")
         resetter = TargetResetter(home, GitMergeRepository(home, SystemClock()), board, queue)
         planned = await resetter.plan(revision, drop=drop)
-        for line in reset_lines(planned, board.tasks) if planned else ():
+        for line in describe_reset(planned, board.tasks) if planned else ():
             say(line)
         return resetter, planned
 
@@ -75,10 +75,10 @@ def reset(connection: Connection, project: str, key: Key, revision: str | None, 
         ask_with_git(connection, lambda client: resetter.carry_out(planned, Board(client, project)), key)
         say(f"{planned.branch} is reset to {planned.commit.id[:SHORT]}.")
         take = f"git pull {shlex.quote(home.remote)}" if home.remote else "git merge"
-        for branch in planned.kept:
+        for branch in planned.backups:
             say(f"The discarded work is on {branch}. To get it back, type this on your own branch: {take} {branch}")
     if connection.as_json:
-        print_json(planned and planned.document())
+        print_json(planned and planned.to_json())
 
 
 @target.command(epilog="Example: swoosh target rebuild --redo parser")
@@ -98,29 +98,29 @@ def rebuild(connection: Connection, project: str, key: Key, names: tuple[str, ..
     answer that question for each TASK, or without one for all work in doubt. Your own branch does not change.
     """
     from cluster.agents.following.policy import texts
-    from cluster.agents.following.rebuild_request import Requested, request_rebuild
-    from cluster.agents.take.untaken import for_comparing
+    from cluster.agents.following.rebuild_request import RebuildRequestResult, request_rebuild
+    from cluster.agents.take.untaken import open_for_comparison
 
     choices = [each for each in RebuildChoice if flags[each]]
     if len(choices) > 1 or (names and not choices):
         raise click.UsageError("give one of --keep, --taken, --redo and --drop; for another, run the command again")
     home, choice = users_home("target rebuild"), next(iter(choices), None)
 
-    async def request(client: Client) -> Requested:
-        async with for_comparing(home) as repository:
+    async def request(client: Client) -> RebuildRequestResult:
+        async with open_for_comparison(home) as repository:
             return await request_rebuild(Board(client, project), repository, choice, names)
 
     seen, answered, in_doubt = ask_with_git(connection, request, key)
     if choice:
-        say(f"{_ANSWERED[choice]}: {texts.names_of(answered)}.")
+        say(f"{_ANSWERED[choice]}: {texts.format_work_names(answered)}.")
     if in_doubt:
-        say(full_text(texts.in_doubt(seen, in_doubt)))
+        say(full_text(texts.work_in_doubt_warning(seen, in_doubt)))
     else:
         when = "once it has passed the check" if home.is_up else "when `swoosh up` or a helper runs"
         say(f"{seen.branch} is rebuilt on {seen.rules.base} {when}.")
     if connection.as_json:
         lists = {"answered": answered, "in_doubt": in_doubt}
-        print_json({"target": seen.branch} | {name: list(map(texts.name_of, work)) for name, work in lists.items()})
+        print_json({"target": seen.branch} | {name: list(map(texts.work_name, work)) for name, work in lists.items()})
 
 
 @target.command(epilog="Example: swoosh target prune")
@@ -135,12 +135,12 @@ def prune(connection: Connection, project: str, key: Key, yes: bool) -> None:
     lists them, and asks first. The work on unfinished tasks stays.
     """
     from cluster.agents.following.prune import OldHistory, delete_old_history, find_old_history
-    from cluster.agents.take.untaken import for_comparing
+    from cluster.agents.take.untaken import open_for_comparison
 
     home = users_home("target prune")
 
     async def find(client: Client) -> OldHistory:
-        async with for_comparing(home) as repository:
+        async with open_for_comparison(home) as repository:
             return await find_old_history(home, repository, *await Board(client, project).read_with_queue())
 
     async def delete(client: Client) -> None:

@@ -10,8 +10,8 @@ from cluster.agents.policy.status.result import result_of
 from cluster.agents.receipts.audit import Demands, audit
 from cluster.agents.receipts.history import read_history
 from cluster.agents.revert.request import revert_task
-from cluster.agents.take.outstanding import outstanding
-from cluster.agents.take.taker import Request
+from cluster.agents.take.outstanding import read_outstanding_work
+from cluster.agents.take.taker import TakeOptions
 from cluster.agents.target_branch.reset import TargetResetter
 from tests.helpers.forge_team import LINES, plan, subjects, team
 from tests.helpers.merging import sure
@@ -29,7 +29,7 @@ async def take(story, *names):
     story.atlas.git("config", "user.name", "Pat")
     story.atlas.git("config", "user.email", "pat@example.org")
     board, queue = await story.board().read_with_queue()
-    taken = await merges.take(story.atlas.path, board, Request(names), story.say, queue)
+    taken = await merges.take(story.atlas.path, board, TakeOptions(names), story.say, queue)
     return [(each.task, each.subject) for each in taken.commits]
 
 
@@ -62,7 +62,7 @@ async def test_a_choice_brings_the_removed_work_that_it_depends_on_and_the_repor
     remove_finished(story.world.solo)
     assert await take(story, "two") == [("one", "First"), ("two", "Second")]
     board, queue = await story.board().read_with_queue()
-    result = result_of(board, await outstanding(await find_home(story.atlas.path), board, queue))
+    result = result_of(board, await read_outstanding_work(await find_home(story.atlas.path), board, queue))
     assert (result.tasks, result.unchecked, result.untested) == (["other"], 0, 0)
 
 
@@ -126,7 +126,7 @@ async def test_a_target_that_loses_the_work_gets_it_back_and_a_reset_drops_it(st
     reset = await resetter.plan(story.base, drop=False)
     assert (reset.reopened, reset.dropped) == ((), ("one",))
     await resetter.carry_out(reset, board)
-    assert await story.states() == {"one": "DROPPED"} and story.files(*reset.kept) == {"one"}
+    assert await story.states() == {"one": "DROPPED"} and story.files(*reset.backups) == {"one"}
 
 
 @extended

@@ -14,13 +14,13 @@ from itertools import count
 from chaos.simulation.agents.expectations import Expectations, Line, Tip
 from chaos.simulation.agents.truth import Guarantee
 from chaos.workload.merges import take
-from cluster.agents.following.driver import NOT_FOLLOWED
+from cluster.agents.following.driver import NOT_FOLLOWED_WARNINGS
 from cluster.agents.home import find_home
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.take.taker import Request
+from cluster.agents.take.taker import TakeOptions
 from swoosh.state import RebuildChoice
 from tests.helpers.merging import sure
 from tests.helpers.rewriting import Rewriting
@@ -165,7 +165,7 @@ class RandomHistory:
         """Let the merger do all that it can, and check the target. Returns whether there is a need instead."""
         await self._catch_up()
         needs = await self.story.needs()
-        assert needs.keys() <= {*NOT_FOLLOWED}, needs
+        assert needs.keys() <= {*NOT_FOLLOWED_WARNINGS}, needs
         if needs:
             if self._chance.random() < answers:
                 await self._answer(is_question=Problem.BASE_REWRITTEN not in needs)
@@ -235,7 +235,7 @@ class RandomHistory:
         names = [] if everything else (await self.story.untaken())[-1:] * self._chance.randrange(2)
         before = self._tip("main").lines
         try:
-            await take(self.story.atlas.path, board, Request(names), print, queue)
+            await take(self.story.atlas.path, board, TakeOptions(names), print, queue)
         except ValueError as error:
             assert not everything, error
         if not names and (back := self._expected.unwanted & (self._tip("main").lines.keys() - before.keys())):

@@ -9,7 +9,7 @@ from cluster.agents.home import find_home
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.problems import HEADINGS, full_text
 from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.take.untaken import untaken_work
+from cluster.agents.take.untaken import list_untaken_work
 from swoosh.state import RebuildChoice
 from tests.helpers.merging import Story
 
@@ -54,7 +54,7 @@ class Rewriting(Story):
 
     async def untaken(self) -> list[str]:
         board, queue = await self.board().read_with_queue()
-        return [each.task for each in await untaken_work(await find_home(self.atlas.path), board, queue)]
+        return [each.task for each in await list_untaken_work(await find_home(self.atlas.path), board, queue)]
 
     async def answer(self, choice: str | None, *names: str) -> list[str]:
         """Do as `swoosh target rebuild` does. Returns the tasks that it was about."""

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 
 from cluster.agents import names
 from cluster.agents.adapters.plain import Plain
-from cluster.agents.evidence.checker import GitChecker
+from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import find_home
@@ -58,7 +58,7 @@ class Story(merging.Story):
             adapter = Plain(("sh", "-c", script, "sh", *more))
             launcher = ProcessLauncher(adapter, home.folder / "logs", SystemClock(), seconds=seconds)
         workspaces, chosen = Workspaces(home, SystemClock(), SandboxMode.OFF), Options(**options)
-        examiner = Examiner(GitChecker(workspaces, chosen.check_seconds), chosen.evidence)
+        examiner = Examiner(GitEvidenceChecker(workspaces, chosen.check_seconds), chosen.evidence)
         reports = (self.said.append, self.statuses.append)
         pool = Pool(launcher, GitRepository(workspaces), chosen, clock, SystemEntropy(), *reports, examiner=examiner)
         name = names.reserve_name(home.folder / "agents", signer)

@@ -73,7 +73,7 @@ async def test_two_tasks_that_fail_together_are_told_about_each_other(story):
 
 
 async def test_with_a_backlog_the_tasks_merged_meanwhile_are_only_named(story, monkeypatch):
-    monkeypatch.setattr("cluster.agents.merge_queue.failure_reasons.BACKLOG", 0)
+    monkeypatch.setattr("cluster.agents.merge_queue.failure_reasons.DIAGNOSIS_BACKLOG_MAX", 0)
     await merged(story, "rename", "caller", "after", check="! { test -e rename && test -e caller; }")
     assert "together with a task that was merged meanwhile (rename)" in (await story.tasks())["caller"].reasons[0]
     assert "diagnosis" not in [each.purpose for each in (await story.queue()).checks]

@@ -11,7 +11,7 @@ import pytest
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.take.manual_merge import takeover
+from cluster.agents.take.manual_merge import plan_manual_merge
 from cluster.agents.workspace.sandbox import choose
 from swoosh.state import TaskRules
 from tests.helpers.merging import Story
@@ -78,7 +78,7 @@ async def test_mergers_on_several_machines_share_a_remote(story: Story) -> None:
     assert f"{TARGET} is checked out where it is kept" in story.said[-1]
     story.atlas.git("switch", "--quiet", "main")
     mine = story.clone("mine", "--no-bare")
-    assert await takeover(await find_home(mine), TaskRules("main")) == (6, f"git pull origin {TARGET}")
+    assert await plan_manual_merge(await find_home(mine), TaskRules("main")) == (6, f"git pull origin {TARGET}")
 
 
 async def test_modes_links_submodules_and_the_settings_of_a_person_do_no_harm(story: Story) -> None:

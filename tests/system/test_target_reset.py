@@ -8,7 +8,7 @@ from cluster.agents.home import find_home
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.tasks.revert import source_for
-from cluster.agents.target_branch.policy.reset import backup_branch, reset_lines
+from cluster.agents.target_branch.policy.reset import backup_branch, describe_reset
 from cluster.agents.target_branch.reset import TargetResetter
 from tests.helpers.merging import Story, sure
 
@@ -43,7 +43,7 @@ async def test_the_lost_tasks_are_reopened_and_the_merger_leaves_the_target_ther
     sure(await story.board().add([{"id": "d", "title": "Use c", "after": ["c"]}]))
     assert (await planned(story))[1] is None
     resetter, plan = await planned(story, f"{TARGET}~2")
-    told = "\n".join(reset_lines(plan, await story.tasks()))
+    told = "\n".join(describe_reset(plan, await story.tasks()))
     assert "2 merged tasks, to be reopened" in told and "wait for them again: d." in told and "inside a batch" in told
 
     await resetter.carry_out(plan, story.board())
@@ -139,5 +139,5 @@ async def test_a_recorded_commit_that_is_nowhere_can_be_given_up(story):
     story.atlas.git("branch", "-f", TARGET, f"{TARGET}~1")
     plan = await reset(story)
     await story.merge()
-    assert (plan.reopened, plan.kept, story.merges()) == (("c",), {}, ["a", "b"])
+    assert (plan.reopened, plan.backups, story.merges()) == (("c",), {}, ["a", "b"])
     assert (await story.queue()).commit == story.atlas.git("rev-parse", TARGET)

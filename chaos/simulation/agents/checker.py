@@ -1,4 +1,4 @@
-"""``Checker`` in memory: the checks that workers run before a review. They meet the same faults as those of mergers."""
+"""``EvidenceChecker`` in memory: the checks that workers run before a review. They meet the same faults as mergers'."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from chaos.simulation.agents.defects import defects, is_flaky
 from chaos.simulation.agents.pull_workspaces import has_dependencies
 from chaos.simulation.agents.repository import FakeRepository
 from chaos.simulation.agents.truth import Life, OwnCheck, ProgramRun, World
-from cluster.agents.evidence.policy.diff import Combination
+from cluster.agents.evidence.policy.diff import FileCombination
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.runtime.clock import Clock
@@ -38,7 +38,7 @@ class FakeChecker:
     async def tree(self, commit: str) -> str:
         return self._objects.commits[commit].tree
 
-    async def combine(self, base: str, commit: str, files: Combination) -> str:
+    async def combine(self, base: str, commit: str, files: FileCombination) -> str:
         old, new = self._objects.files(base), self._objects.files(commit)
         kept = {path: content for path, content in new.items() if path not in files.restored}
         restored = {path: old[path] for path in files.restored if path in old}

@@ -12,8 +12,8 @@ from typing import Any
 from chaos.simulation.mutants import wrap
 from cluster.agents.following import comparison
 from cluster.agents.following.policy import decision
-from cluster.agents.following.policy.taken_work import Found
-from cluster.agents.following.policy.work import Histories
+from cluster.agents.following.policy.taken_work import TakenWorkMatches
+from cluster.agents.following.policy.work import BranchHistories
 from cluster.agents.merge_queue import batches
 
 Patch = Callable[[Any, str, Callable[[Any], Any]], None]
@@ -21,7 +21,7 @@ Patch = Callable[[Any, str, Callable[[Any], Any]], None]
 
 def overlook_a_rewrite(patch: Patch = wrap) -> None:
     """A rewritten branch is merged like any other."""
-    patch(Histories, "removed", lambda _: [])
+    patch(BranchHistories, "removed", lambda _: [])
 
 
 def merge_with_ancestors(patch: Patch = wrap) -> None:
@@ -30,27 +30,29 @@ def merge_with_ancestors(patch: Patch = wrap) -> None:
     async def own_change(*_: object) -> None:
         return None
 
-    patch(batches, "own_change", lambda _: own_change)
+    patch(batches, "find_own_change", lambda _: own_change)
 
 
 def lose_carried_work(patch: Patch = wrap) -> None:
     """A rebuild leaves out the last task."""
-    _decide(patch, lambda step: replace(step, work=step.work[:-1]) if isinstance(step, decision.Rebuild) else step)
+    _decide(
+        patch, lambda step: replace(step, work=step.work[:-1]) if isinstance(step, decision.RebuildTarget) else step
+    )
 
 
 def overlook_copies(patch: Patch = wrap) -> None:
     """A squash or a cherry-pick takes nothing."""
 
-    async def search(*_: object) -> Found:
-        return Found({}, set())
+    async def search(*_: object) -> TakenWorkMatches:
+        return TakenWorkMatches({}, set())
 
-    patch(comparison.Comparer, "_search", lambda _: search)
+    patch(comparison.BranchComparer, "_run_search", lambda _: search)
 
 
 def stay_after_a_squash(patch: Patch = wrap) -> None:
     """A branch with copies of work is not followed."""
-    _decide(patch, lambda step: decision.Stay() if isinstance(step, decision.MergeCopies) else step)
+    _decide(patch, lambda step: decision.KeepTarget() if isinstance(step, decision.MergeCopies) else step)
 
 
-def _decide(patch: Patch, change: Callable[[decision.Decision], decision.Decision]) -> None:
-    patch(decision, "decide", lambda original: lambda *more, **how: change(original(*more, **how)))
+def _decide(patch: Patch, change: Callable[[decision.FollowingDecision], decision.FollowingDecision]) -> None:
+    patch(decision, "decide_following_step", lambda original: lambda *more, **how: change(original(*more, **how)))

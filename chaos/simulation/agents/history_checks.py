@@ -13,7 +13,7 @@ from chaos.simulation.agents.expectations import Expectations, Line, Tip
 from chaos.simulation.agents.git import lines
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.truth import BASE, TARGET, Guarantee, World
-from cluster.agents.following.driver import NOT_FOLLOWED
+from cluster.agents.following.driver import NOT_FOLLOWED_WARNINGS
 from cluster.agents.policy.merging.problems import Problem
 from swoosh.state import Following, RebuildChoice, TaskState
 
@@ -99,7 +99,7 @@ class HistoryChecks:
         if not self._is_on and world.branches.get(TARGET) == world.queue.commit:
             return None
         codes = (each.code for each in world.queue.warnings or () if each.commit == world.branches[BASE])
-        return next((Problem(code) for code in codes if code in NOT_FOLLOWED), None)
+        return next((Problem(code) for code in codes if code in NOT_FOLLOWED_WARNINGS), None)
 
     def is_target_outdated(self) -> bool:
         """Whether the target has something that the user has removed."""

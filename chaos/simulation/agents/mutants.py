@@ -18,13 +18,20 @@ from cluster.agents.evidence import examiner
 from cluster.agents.evidence.policy.conclusions import NOT_RUN
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.merge_queue import driver
-from cluster.agents.merge_queue.batches import Batches
+from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merge_queue.driver import MergeQueueDriver
-from cluster.agents.merge_queue.failure_reasons import Reasons
+from cluster.agents.merge_queue.failure_reasons import FailureExplainer
 from cluster.agents.merge_queue.policy import decision as queue_policy
-from cluster.agents.merge_queue.policy.decision import Blame, Candidate, CheckBatch, CheckTarget, Decision, Land
-from cluster.agents.merging.log import QueueLog, Snapshot
-from cluster.agents.merging.progress import Progress
+from cluster.agents.merge_queue.policy.decision import (
+    BlameFirst,
+    CheckBatch,
+    CheckTarget,
+    MergeBatch,
+    MergeCandidate,
+    QueueDecision,
+)
+from cluster.agents.merging.log import MergerLog, QueueSnapshot
+from cluster.agents.merging.progress import PassOutcome
 from cluster.agents.policy.attempts import agent_requests, outcomes, replies, supervision
 from cluster.agents.policy.attempts.availability import Availability
 from cluster.agents.policy.commits.model import Commit
@@ -129,70 +136,80 @@ def _answers(owner: Any, name: str, result: object) -> Callable[[], None]:
     return partial(wrap, owner, name, lambda _: answer)
 
 
-def _decides(change: Callable[[Decision, Sequence[Candidate], Results], Decision]) -> Callable[[], None]:
+def _decides(change: Callable[[QueueDecision, Sequence[MergeCandidate], Results], QueueDecision]) -> Callable[[], None]:
     """Plants a change to each decision of the queue that has candidates."""
 
     def make(original: Any) -> Any:
-        def decide(candidates: Sequence[Candidate], results: Results, **how: Any) -> Any:
+        def decide(candidates: Sequence[MergeCandidate], results: Results, **how: Any) -> Any:
             decision = original(candidates, results, **how)
             return change(decision, candidates, results) if candidates else decision
 
         return decide
 
-    return partial(wrap, queue_policy, "decide", make)
+    return partial(wrap, queue_policy, "decide_queue_step", make)
 
 
 @_decides
-def _land_one_more(decision: Decision, candidates: Sequence[Candidate], _: Results) -> Decision:
-    return replace(decision, size=min(decision.size + 1, len(candidates))) if isinstance(decision, Land) else decision
+def _land_one_more(decision: QueueDecision, candidates: Sequence[MergeCandidate], _: Results) -> QueueDecision:
+    return (
+        replace(decision, size=min(decision.size + 1, len(candidates)))
+        if isinstance(decision, MergeBatch)
+        else decision
+    )
 
 
 @_decides
-def _land_one_less(decision: Decision, _: Sequence[Candidate], __: Results) -> Decision:
-    return replace(decision, size=max(decision.size - 1, 1)) if isinstance(decision, Land) else decision
+def _land_one_less(decision: QueueDecision, _: Sequence[MergeCandidate], __: Results) -> QueueDecision:
+    return replace(decision, size=max(decision.size - 1, 1)) if isinstance(decision, MergeBatch) else decision
 
 
 @_decides
-def _land_on_an_older_check(decision: Decision, candidates: Sequence[Candidate], _: Results) -> Decision:
+def _land_on_an_older_check(decision: QueueDecision, candidates: Sequence[MergeCandidate], _: Results) -> QueueDecision:
     passed = [each for each in candidates[0].checks if each.passed and each.tasks <= len(candidates)]
-    return Land(passed[-1].tasks, passed[-1]) if passed and not isinstance(decision, Land) else decision
+    return MergeBatch(passed[-1].tasks, passed[-1]) if passed and not isinstance(decision, MergeBatch) else decision
 
 
 @_decides
-def _blame_the_neighbour(decision: Decision, candidates: Sequence[Candidate], results: Results) -> Decision:
+def _blame_the_neighbour(
+    decision: QueueDecision, candidates: Sequence[MergeCandidate], results: Results
+) -> QueueDecision:
     failures = results.failures(candidates[1].tree) if candidates[1:] else []
-    return Blame(failures[-1]) if failures and decision == CheckBatch(1) else decision
+    return BlameFirst(failures[-1]) if failures and decision == CheckBatch(1) else decision
 
 
 @_decides
-def _blame_after_one_failure(decision: Decision, candidates: Sequence[Candidate], results: Results) -> Decision:
+def _blame_after_one_failure(
+    decision: QueueDecision, candidates: Sequence[MergeCandidate], results: Results
+) -> QueueDecision:
     failures = results.failures(candidates[0].tree)
-    return Blame(failures[-1]) if failures and results.has_passed(results.target) else decision
+    return BlameFirst(failures[-1]) if failures and results.has_passed(results.target) else decision
 
 
 @_decides
-def _blame_without_a_passing_parent(decision: Decision, candidates: Sequence[Candidate], results: Results) -> Decision:
+def _blame_without_a_passing_parent(
+    decision: QueueDecision, candidates: Sequence[MergeCandidate], results: Results
+) -> QueueDecision:
     failures = results.failures(candidates[0].tree)
     if not failures or not isinstance(decision, CheckTarget):
         return decision
-    return Blame(failures[-1]) if failures[1:] else CheckBatch(1)
+    return BlameFirst(failures[-1]) if failures[1:] else CheckBatch(1)
 
 
 @_decides
-def _never_bisect(decision: Decision, candidates: Sequence[Candidate], _: Results) -> Decision:
+def _never_bisect(decision: QueueDecision, candidates: Sequence[MergeCandidate], _: Results) -> QueueDecision:
     return CheckBatch(len(candidates)) if isinstance(decision, CheckBatch) else decision
 
 
 def _name_the_latest_task() -> None:
-    async def partner(_self: Reasons, _snapshot: Snapshot, _name: str, since: Sequence[Commit]) -> Commit:
+    async def partner(_self: FailureExplainer, _snapshot: QueueSnapshot, _name: str, since: Sequence[Commit]) -> Commit:
         return since[-1]
 
-    wrap(Reasons, "_partner", lambda _: partner)
+    wrap(FailureExplainer, "_bisect_target", lambda _: partner)
 
 
 def _move_by_force() -> None:
     def make(original: Any) -> Any:
-        async def move(self: TargetKeeper, snapshot: Snapshot, seen: Target, *more: str) -> Any:
+        async def move(self: TargetKeeper, snapshot: QueueSnapshot, seen: Target, *more: str) -> Any:
             return await original(self, snapshot, await self.read(seen.rules), *more)
 
         return move
@@ -201,12 +218,12 @@ def _move_by_force() -> None:
 
 
 def _report_from_ancestry() -> None:
-    async def report(self: MergeQueueDriver, snapshot: Snapshot, seen: Target) -> Progress:
+    async def report(self: MergeQueueDriver, snapshot: QueueSnapshot, seen: Target) -> PassOutcome:
         for name, task in snapshot.waiting.items():
             if await self._repository.contains(seen.tip, task.commit):
-                await self._log.merged(name, task, seen.tip)
-                return Progress.CHANGED
-        return Progress.NOTHING
+                await self._log.record_merge(name, task, seen.tip)
+                return PassOutcome.CHANGED
+        return PassOutcome.NOTHING
 
     wrap(MergeQueueDriver, "record_merges", lambda _: report)
 
@@ -328,7 +345,7 @@ def _review_failing_work() -> None:
 
         return check
 
-    wrap(examiner.Examiner, "_check", make)
+    wrap(examiner.Examiner, "_check_base_and_work", make)
 
 
 def _repeat_beside_others() -> None:
@@ -365,14 +382,24 @@ MUTANTS = {
     **_of(
         Guarantee.TESTED_FIRST,
         ("review-failing-work", 33, "work that fails its own check is submitted", _review_failing_work),
-        ("keep-the-output-back", 33, "the agent is not told why", _always(examiner, "_failed", examiner.Failed("no"))),
+        (
+            "keep-the-output-back",
+            33,
+            "the agent is not told why",
+            _always(examiner, "_make_failure", examiner.ExaminationFailure("no")),
+        ),
     ),
     **_of(
         Guarantee.CHECKED,
         ("land-one-more", 5665, "the task behind a batch that has passed lands with it", _land_one_more),
         ("land-one-less", 6625, "a batch that has passed lands without its last task", _land_one_less),
         ("land-on-an-older-check", 6625, "a batch lands on a check of other files or rules", _land_on_an_older_check),
-        ("land-dropped-tasks", 6922, "a move ignores the newest board", _answers(QueueLog, "still_holds", True)),
+        (
+            "land-dropped-tasks",
+            6922,
+            "a move ignores the newest board",
+            _answers(MergerLog, "is_snapshot_current", True),
+        ),
         ("take-in-unchecked", 8317, "a user's commit is unchecked", _answers(TargetKeeper, "ensure_checked", True)),
         ("report-from-ancestry", 6817, "whatever the target contains is reported as merged", _report_from_ancestry),
     ),
@@ -382,7 +409,7 @@ MUTANTS = {
             "overlook-a-merge",
             6625,
             "a merger does not find the merges on the target",
-            _always(driver, "landed", None),
+            _always(driver, "find_checked_merge", None),
         ),
     ),
     **_of(
@@ -390,7 +417,12 @@ MUTANTS = {
         ("move-by-force", 6313, "the target moves without compare-and-swap", _move_by_force),
         ("never-restore", 2296, "the log follows a rewind", _always(keeper, "remedy", Remedy.RECORD)),
         ("restore-by-force", 6847, "a restore drops foreign commits", _restore_by_force),
-        ("merge-discarded-work", 1012, "a submission brings it back", _answers(Batches, "_discarded_tip_in", None)),
+        (
+            "merge-discarded-work",
+            1012,
+            "a submission brings it back",
+            _answers(BatchTester, "_find_discarded_tip", None),
+        ),
     ),
     **_of(
         Guarantee.FAIR_TRIES,

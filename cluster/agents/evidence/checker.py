@@ -1,6 +1,6 @@
-"""``Checker`` with real git and processes. Each run gets a new workspace, as a check of the merge queue does.
+"""Implements ``EvidenceChecker`` with git and real processes. Each run gets a new workspace, as in the merge queue.
 
-It gets none of the caches that the user has named: work that nobody has reviewed must not write to them.
+The workspace gets none of the configured caches, because unreviewed work must not write to them.
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ from cluster.agents import process
 from cluster.agents.checks.output import running_output_file
 from cluster.agents.checks.running import choose_check_sandbox, list_rewritten_files
 from cluster.agents.checks.turns import CheckLock
-from cluster.agents.evidence.policy.diff import Combination
-from cluster.agents.evidence.policy.results import RunResult, result_of
-from cluster.agents.evidence.reporting import Reporting, runners_for
+from cluster.agents.evidence.policy.diff import FileCombination
+from cluster.agents.evidence.policy.results import RunResult, make_run_result
+from cluster.agents.evidence.reporting import ReportCollector, detect_runners
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import MERGER_NAME, Git, author_variables, temporary_folder
 from cluster.agents.git.dependencies import find_dependencies_commit
 from cluster.agents.git.merge import FileVersion, stage_files
 from cluster.agents.interfaces import SetupFailed, SetupInterrupted
 from cluster.agents.merging.interfaces import MergeConflict
-from cluster.agents.merging.trial_merges import TrialMerges
+from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.policy import text
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
@@ -33,31 +33,31 @@ from swoosh.state import RunOutcome, TaskRules
 _INDEX_SETTINGS = {"core.splitIndex": "false", "core.sparseCheckout": "false", "core.hooksPath": "/dev/null"}
 
 
-class GitChecker:
-    """Implements ``Checker``, where the methods are described. A command may take ``seconds``."""
+class GitEvidenceChecker:
+    """Implements ``EvidenceChecker`` with git and real processes. Each command may take at most ``seconds``."""
 
     def __init__(self, workspaces: Workspaces, seconds: float) -> None:
-        self._own, self._seconds = workspaces, seconds
+        self._default_workspaces, self._seconds = workspaces, seconds
         self._home, self._clock = workspaces.home, workspaces.clock
         self._git = Git(self._home.git_folder)
 
     async def conflicts(self, base: str, commit: str, rules: TaskRules) -> tuple[str, ...]:
-        """The files in which the change conflicts with the target."""
-        workspaces = self._workspaces()
+        """Return the files in which the change from ``base`` to ``commit`` conflicts with the current target."""
+        workspaces = self._choose_workspaces()
         if (tip := await GitRepository(workspaces).base(rules)) == base:
             return ()
         if rules.delivery and await find_dependencies_commit(Branches(self._home.git_folder), base, tip):
-            return ()  # it needs unmerged work, which the target lacks; its delivery finds any conflict
-        async with TrialMerges(workspaces) as merges:
+            return ()  # it builds on unmerged work that the target lacks; its pull request will show any conflict
+        async with TrialMerger(workspaces) as merges:
             merged = await merges.apply(tip, base, commit, rules, runs_tools=True)
         return merged.files if isinstance(merged, MergeConflict) else ()
 
     async def tree(self, commit: str) -> str:
-        """The id of a commit's files."""
+        """Return the id of a commit's tree."""
         return await self._git("rev-parse", "--verify", f"{commit}^{{tree}}")
 
-    async def combine(self, base: str, commit: str, files: Combination) -> str:
-        """A commit with some old and some new files. It is on no ref."""
+    async def combine(self, base: str, commit: str, files: FileCombination) -> str:
+        """Write a commit that mixes files of ``base`` and ``commit``, without putting it on a ref."""
         with temporary_folder(self._home.git_folder) as folder:
             git = self._git.with_variables(
                 GIT_INDEX_FILE=str(folder / "index"), **author_variables(MERGER_NAME, **_INDEX_SETTINGS)
@@ -71,9 +71,9 @@ class GitChecker:
             return await git("commit-tree", "-m", "Combine old and new files", "-p", commit, await git("write-tree"))
 
     async def run(self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool) -> RunResult:
-        """Run the setup and then a command, in a new workspace."""
-        workspaces, turns = self._workspaces(), CheckLock(self._home, self._clock, self._seconds)
-        async with turns.exclusive() if alone else turns.shared():
+        """Run the setup command and then ``command`` in a new workspace."""
+        workspaces, lock = self._choose_workspaces(), CheckLock(self._home, self._clock, self._seconds)
+        async with lock.exclusive() if alone else lock.shared():
             began = self._clock.monotonic()
             await workspaces.remove_strays()
             try:
@@ -84,27 +84,31 @@ class GitChecker:
                 result = RunResult(RunOutcome.BUILD_FAILED, output=text.clean(str(error)))
             else:
                 try:
-                    result = await self._run_in(workspace, command, with_report=with_report)
+                    result = await self._run_in_workspace(workspace, command, with_report=with_report)
                 finally:
                     await workspace.discard()
             return replace(result, total_seconds=self._clock.monotonic() - began)
 
-    async def _run_in(self, workspace: GitWorkspace, script: str, *, with_report: bool) -> RunResult:
+    async def _run_in_workspace(self, workspace: GitWorkspace, script: str, *, with_report: bool) -> RunResult:
         listing = ("ls-tree", "-r", "-z", "--name-only", workspace.base)
-        runners = runners_for(await self._git.read_entries(*listing), script) if with_report else set()
-        reporting = Reporting(runners, workspace.folder, Path(mkdtemp(prefix="reports-", dir=workspace.scratch)))
+        runners = detect_runners(await self._git.read_entries(*listing), script) if with_report else set()
+        reporting = ReportCollector(runners, workspace.folder, Path(mkdtemp(prefix="reports-", dir=workspace.scratch)))
         command = workspace.command(("sh", "-c", script))
-        command = replace(command, environment=reporting.request(command.environment))
+        command = replace(command, environment=reporting.prepare_environment(command.environment))
         output = process.OutputFile(running_output_file(self._home, workspace.folder.name))
         try:
             ended = await process.run_command(command, output=output, seconds=self._seconds, clock=self._clock)
-            printed = reporting.relative(text.as_shown(output.raw_tail(process.END_BYTES)))
-            report = reporting.collect(printed, is_whole=output.path.stat().st_size <= process.END_BYTES)
+            output_text = reporting.make_paths_relative(text.as_shown(output.raw_tail(process.END_BYTES)))
+            report = reporting.collect(output_text, is_whole=output.path.stat().st_size <= process.END_BYTES)
         finally:
             output.path.unlink(missing_ok=True)
         rewritten = await list_rewritten_files(workspace) if ended.succeeded else ()
-        return replace(result_of(script, ended, report, printed), rewritten=rewritten, starts=1)
+        return replace(make_run_result(script, ended, report, output_text), rewritten=rewritten, starts=1)
 
-    def _workspaces(self) -> Workspaces:
-        mode = choose_check_sandbox(self._home, self._own.sandbox)
-        return self._own if mode is self._own.sandbox else Workspaces(self._home, self._clock, mode)
+    def _choose_workspaces(self) -> Workspaces:
+        mode = choose_check_sandbox(self._home, self._default_workspaces.sandbox)
+        return (
+            self._default_workspaces
+            if mode is self._default_workspaces.sandbox
+            else Workspaces(self._home, self._clock, mode)
+        )

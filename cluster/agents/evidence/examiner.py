@@ -1,7 +1,8 @@
-"""Decides which runs a submission gets, and in which order. The ``Checker`` makes each run.
+"""Decides which test runs a submission gets, and in which order. The ``EvidenceChecker`` makes each run.
 
-Work is blamed for a failed check as in the merge queue: it has failed, then its base has passed, and then it has failed
-again while no other check ran. So neither a flaky test, nor an outage, nor a port that two checks share costs a try.
+As in the merge queue, work is blamed for a failed check only if it has failed, then its base has passed, and then it
+has failed again while no other check ran. So a flaky test, an outage or a port that two checks share never counts as a
+failed attempt.
 """
 
 from __future__ import annotations
@@ -9,51 +10,54 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass, replace
 
-from cluster.agents.evidence.interfaces import Checker
-from cluster.agents.evidence.policy.conclusions import NOT_RUN, SLOW_SECONDS, EvidenceMode, Results
-from cluster.agents.evidence.policy.diff import Combination, Diff
-from cluster.agents.evidence.policy.reports import missing_from
+from cluster.agents.evidence.interfaces import EvidenceChecker
+from cluster.agents.evidence.policy.conclusions import NOT_RUN, SLOW_SECONDS, EvidenceMode, RunResults
+from cluster.agents.evidence.policy.diff import ClassifiedDiff, FileCombination
+from cluster.agents.evidence.policy.reports import find_missing_tests
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy import text
 from cluster.agents.policy.ecosystems.settings import Inseparable
 from swoosh.state import RunKind, RunOutcome, TaskRules
 
-_TREES_KEPT = 64
-_Key = tuple[str, str]
-"""A tree, and the hash of the commands that ran on it."""
+_CACHED_TREES_MAX = 64
+_CacheKey = tuple[str, str]
+"""The id of a tree, and the hash of the commands that ran on it."""
 
 
 @dataclass(frozen=True, slots=True)
-class Work:
-    """What is examined: the ``commit`` that an attempt has made on ``base``. They are equal if it changed nothing."""
+class ExaminedWork:
+    """The work to examine: the ``commit`` that an attempt has made on ``base``. They are equal if nothing changed."""
 
     base: str
     commit: str
-    diff: Diff
+    diff: ClassifiedDiff
     rules: TaskRules
     acceptance: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class Failed:
-    """The work fails through its own fault. The ``reason`` has the output."""
+class ExaminationFailure:
+    """The work itself makes the check or the acceptance command fail. ``reason`` includes the output."""
 
     reason: str
 
 
 class Examiner:
-    """Examines the submissions of one process's workers. They share the results for their bases."""
+    """Runs the tests on submissions before their review. One process's workers share it, and its cache of results."""
 
-    def __init__(self, checker: Checker, mode: EvidenceMode) -> None:
+    def __init__(self, checker: EvidenceChecker, mode: EvidenceMode) -> None:
         self._checker, self._mode = checker, mode
-        self._known: dict[_Key, RunResult] = {}
-        self._running: dict[_Key, asyncio.Event] = {}
+        self._cache: dict[_CacheKey, RunResult] = {}
+        self._running: dict[_CacheKey, asyncio.Event] = {}
         self._without_report: set[str] = set()
-        """The bases whose check fails if its runner is asked for a report."""
+        """The base commits whose check fails if its test runner is asked for a report."""
 
-    async def conflicts(self, work: Work) -> tuple[str, ...]:
-        """The files in which the work no longer merges. If that cannot be found out now, the merge queue does it."""
+    async def find_conflicts(self, work: ExaminedWork) -> tuple[str, ...]:
+        """Return the files in which the work conflicts with the target.
+
+        If that cannot be determined now, return none, and leave it to the merge queue.
+        """
         if self._mode is EvidenceMode.OFF or work.commit == work.base:
             return ()
         try:
@@ -61,45 +65,52 @@ class Examiner:
         except (RepositoryError, OSError):
             return ()
 
-    def runs_the_check(self, work: Work) -> bool:
-        """Whether ``examine`` does, which may take minutes."""
+    def will_run_check(self, work: ExaminedWork) -> bool:
+        """Return whether ``examine`` will run the check on this work, which may take minutes."""
         return self._mode is not EvidenceMode.OFF and bool(work.rules.check) and work.commit != work.base
 
-    async def examine(self, work: Work) -> Results | Failed:
+    async def examine(self, work: ExaminedWork) -> RunResults | ExaminationFailure:
         """Run the check, the acceptance command, and the check on combinations of old and new files."""
         results = dict[RunKind, RunResult]()
-        base = own = NOT_RUN
-        if self.runs_the_check(work):
-            base, own = results[RunKind.BASE], results[RunKind.SUBMISSION] = await self._check(work)
-            if own.failed and base.passed:
-                return _failed("the work fails the check, which passes without it", own)
+        base = submitted = NOT_RUN
+        if self.will_run_check(work):
+            base, submitted = results[RunKind.BASE], results[RunKind.SUBMISSION] = await self._check_base_and_work(work)
+            if submitted.failed and base.passed:
+                return _make_failure("the work fails the check, which passes without it", submitted)
         if command := work.acceptance:
-            after = results[RunKind.ACCEPTANCE_AFTER] = await self._accept(work, work.commit, command, alone=True)
+            after = results[RunKind.ACCEPTANCE_AFTER] = await self._run_acceptance(
+                work, work.commit, command, alone=True
+            )
             if after.failed:
-                return _failed("the work fails the task's acceptance command", after)
-            before = after.reused() if work.commit == work.base else NOT_RUN
+                return _make_failure("the work fails the task's acceptance command", after)
+            before = after.without_cost() if work.commit == work.base else NOT_RUN
             if after.passed and before is NOT_RUN:
-                before = await self._accept(work, work.base, command, alone=False)
+                before = await self._run_acceptance(work, work.base, command, alone=False)
             results[RunKind.ACCEPTANCE_BEFORE] = before
-        if own.passed:
-            results |= await self._combinations(work, base, own)
+        if submitted.passed:
+            results |= await self._run_combinations(work, base, submitted)
         return results
 
-    async def _check(self, work: Work) -> tuple[RunResult, RunResult]:
-        """The results of the base and of the submission."""
-        base, own = await self._known_base(work), await self._run(work, work.commit)
+    async def _check_base_and_work(self, work: ExaminedWork) -> tuple[RunResult, RunResult]:
+        """Run the check, and return the results for the base and for the submission."""
+        base, submitted = await self._get_base_result(work), await self._run(work, work.commit)
         may_be_outdated = not base.passed and not base.starts  # it may have failed in an outage that is over
-        if (may_be_outdated and (own.passed or own.failed)) or (own.failed and base.passed):
-            base = (await self._run_base(work)).after(base)
-        if own.failed:
-            own = (await self._run(work, work.commit, alone=base.passed)).repeating(own)
-        if own.passed and work.base not in self._without_report:
-            await self._remember(work, work.commit, own)  # after a merge, these are often the files of the next base
-        return base, own
+        if (may_be_outdated and (submitted.passed or submitted.failed)) or (submitted.failed and base.passed):
+            base = (await self._run_base(work)).add_cost_of(base)
+        if submitted.failed:
+            submitted = (await self._run(work, work.commit, alone=base.passed)).as_retry_of(submitted)
+        if submitted.passed and work.base not in self._without_report:
+            await self._cache_result(
+                work, work.commit, submitted
+            )  # after a merge, these are often the files of the next base
+        return base, submitted
 
-    async def _combinations(self, work: Work, base: RunResult, own: RunResult) -> dict[RunKind, RunResult]:
+    async def _run_combinations(
+        self, work: ExaminedWork, base: RunResult, submitted: RunResult
+    ) -> dict[RunKind, RunResult]:
         diff, results = work.diff, dict[RunKind, RunResult]()
-        seconds = base.seconds if base.passed else own.seconds  # work must not escape by making the check slow
+        # otherwise work could avoid these runs by slowing the check down
+        seconds = base.seconds if base.passed else submitted.seconds
         for kind, files in ((RunKind.OLD_TESTS, diff.old_tests), (RunKind.NEW_TESTS, diff.new_tests)):
             if diff.has_inline_tests:
                 results[kind] = NOT_RUN
@@ -108,75 +119,86 @@ class Examiner:
             elif seconds > SLOW_SECONDS and self._mode is not EvidenceMode.FULL:
                 results[kind] = RunResult(RunOutcome.TOO_SLOW)
             elif kind is RunKind.OLD_TESTS:
-                results[kind] = await self._confirmed(work, files)
+                results[kind] = await self._run_and_confirm_failure(work, files)
             else:
-                results[kind] = await self._new_tests(work, files, base)
+                results[kind] = await self._run_new_tests(work, files, base)
         if diff.settings:
             try:
-                results[RunKind.OLD_SETTINGS] = await self._confirmed(work, diff.old_settings())
+                results[RunKind.OLD_SETTINGS] = await self._run_and_confirm_failure(
+                    work, diff.combine_with_old_settings()
+                )
             except Inseparable:
                 results[RunKind.OLD_SETTINGS] = NOT_RUN
         return results
 
-    async def _new_tests(self, work: Work, files: Combination, base: RunResult) -> RunResult:
-        """They are expected to fail on the old code. That is repeated only if the report blames old tests alone."""
-        first = await self._run(work, files)
-        if not (first.failed and first.tests.failed) or missing_from(first.tests.failed, base.tests.passed):
-            return first
-        return (await self._run(work, files)).repeating(first)
+    async def _run_new_tests(self, work: ExaminedWork, files: FileCombination, base: RunResult) -> RunResult:
+        """Run the new tests on the old code, where they are expected to fail.
 
-    async def _accept(self, work: Work, commit: str, command: str, *, alone: bool) -> RunResult:
-        """Run the acceptance command, and repeat it if it fails. If the setup fails, its result is unknown."""
+        A failed run is repeated only if its report names no failures but those of old tests.
+        """
+        first = await self._run(work, files)
+        if not (first.failed and first.tests.failed) or find_missing_tests(first.tests.failed, base.tests.passed):
+            return first
+        return (await self._run(work, files)).as_retry_of(first)
+
+    async def _run_acceptance(self, work: ExaminedWork, commit: str, command: str, *, alone: bool) -> RunResult:
+        """Run the acceptance command, and repeat it if it fails. If the setup fails, the result is unknown."""
         result = await self._run(work, commit, command)
         if result.failed:
-            result = (await self._run(work, commit, command, alone=alone)).repeating(result)
+            result = (await self._run(work, commit, command, alone=alone)).as_retry_of(result)
         return result if result.starts else replace(result, outcome=RunOutcome.UNKNOWN)
 
     # --- bases --------------------------------------------------------------------------------------------------------
 
-    async def _known_base(self, work: Work) -> RunResult:
-        """The base's result. Of the workers that need it at the same time, one runs the check and the others wait."""
-        key = await self._key(work, work.base)
+    async def _get_base_result(self, work: ExaminedWork) -> RunResult:
+        """Return the check's result for the base, from the cache if possible.
+
+        If several workers need it at the same time, one runs the check and the others wait.
+        """
+        key = await self._cache_key(work, work.base)
         while key in self._running:
             await self._running[key].wait()
-        if key in self._known:
-            return self._known[key].reused()
+        if key in self._cache:
+            return self._cache[key].without_cost()
         self._running[key] = asyncio.Event()
         try:
             return await self._run_base(work)
         finally:
             self._running.pop(key).set()
 
-    async def _run_base(self, work: Work) -> RunResult:
-        result = await self._confirmed(work, work.base)
+    async def _run_base(self, work: ExaminedWork) -> RunResult:
+        result = await self._run_and_confirm_failure(work, work.base)
         if result.failed and result.starts and work.base not in self._without_report:
             plain = await self._run(work, work.base, work.rules.check)
-            result = plain.after(result) if plain.passed else result.after(plain)
+            result = plain.add_cost_of(result) if plain.passed else result.add_cost_of(plain)
             if plain.passed:
                 self._without_report.add(work.base)
-        await self._remember(work, work.base, result)
+        await self._cache_result(work, work.base, result)
         return result
 
-    async def _remember(self, work: Work, commit: str, result: RunResult) -> None:
+    async def _cache_result(self, work: ExaminedWork, commit: str, result: RunResult) -> None:
         if result.outcome is not RunOutcome.UNKNOWN:
-            self._known[await self._key(work, commit)] = result
-        if len(self._known) > _TREES_KEPT:
-            del self._known[next(iter(self._known))]
+            self._cache[await self._cache_key(work, commit)] = result
+        if len(self._cache) > _CACHED_TREES_MAX:
+            del self._cache[next(iter(self._cache))]
 
-    async def _key(self, work: Work, commit: str) -> _Key:
+    async def _cache_key(self, work: ExaminedWork, commit: str) -> _CacheKey:
         return await self._checker.tree(commit), work.rules.check_hash
 
     # --- single runs --------------------------------------------------------------------------------------------------
 
-    async def _confirmed(self, work: Work, files: str | Combination) -> RunResult:
+    async def _run_and_confirm_failure(self, work: ExaminedWork, files: str | FileCombination) -> RunResult:
         """Run the check. If it fails, repeat it while no other check runs."""
         first = await self._run(work, files)
-        return (await self._run(work, files, alone=True)).repeating(first) if first.failed else first
+        return (await self._run(work, files, alone=True)).as_retry_of(first) if first.failed else first
 
     async def _run(
-        self, work: Work, files: str | Combination, command: str | None = None, *, alone: bool = False
+        self, work: ExaminedWork, files: str | FileCombination, command: str | None = None, *, alone: bool = False
     ) -> RunResult:
-        """Run a command as it is, or else the check with a report of single tests. ``files`` may be a commit."""
+        """Run ``command`` unchanged, or else run the check and ask it for a report of individual tests.
+
+        ``files`` is a commit, or a combination of old and new files.
+        """
         checker, rules = self._checker, work.rules
         with_report = command is None and work.base not in self._without_report
         try:
@@ -186,6 +208,6 @@ class Examiner:
             return RunResult(RunOutcome.UNKNOWN, output=text.head(str(error)))
 
 
-def _failed(what: str, result: RunResult) -> Failed:
+def _make_failure(what: str, result: RunResult) -> ExaminationFailure:
     names = text.named_files((*result.tests.failed, *result.tests.broken), 3)
-    return Failed(text.clean(f"{what}{f' ({names})' if names else ''}. {result.output}"))
+    return ExaminationFailure(text.clean(f"{what}{f' ({names})' if names else ''}. {result.output}"))

@@ -1,7 +1,7 @@
-"""Asks test runners for a report of single tests, and collects it.
+"""Asks test runners for a report of individual tests, and collects it.
 
-The check may be any command, such as `make test`, so it is never changed. The runners that it starts are reached
-through environment variables, or their ordinary output is read.
+The check may be any command, such as `make test`, so it is never changed. Instead, environment variables configure the
+runners that it starts, or their ordinary output is parsed.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from importlib.resources import files
 from pathlib import Path
 
 from cluster.agents.evidence.policy import reports
-from cluster.agents.evidence.policy.reports import NoReport, Report
+from cluster.agents.evidence.policy.reports import NoReport, RunnerReport
 from cluster.agents.policy.ecosystems.files import ecosystems_in
 from cluster.agents.policy.ecosystems.model import Runner
 
 BYTES_MAX = 16 << 20
-"""Of all reports of one run together. That is enough for about 100,000 tests of pytest."""
+"""The limit for all reports of one run together. It is enough for about 100,000 tests of pytest."""
 _NODE_HOOK = "node_reports.cjs"
-_Reader = Callable[[str], Report | NoReport]
+_Reader = Callable[[str], RunnerReport | NoReport]
 _FILE_READERS: Mapping[str, _Reader] = {".xml": reports.read_junit, ".json": reports.read_jest}
 _OUTPUT_READERS: Mapping[Runner, _Reader] = {
     Runner.NODE: reports.read_node,
@@ -32,20 +32,23 @@ _OUTPUT_READERS: Mapping[Runner, _Reader] = {
 }
 
 
-def runners_for(paths: Collection[str], command: str) -> set[Runner]:
-    """The runners that a command may start in a repository with these files."""
+def detect_runners(paths: Collection[str], command: str) -> set[Runner]:
+    """Return the test runners that a command may start in a repository with these files."""
     named = {each for each in Runner if each in command.replace("/", " ").split()}
     return named | {runner for each in ecosystems_in(paths) for runner in each.language.runners}
 
 
-class Reporting:
-    """The reports of one run in the workspace ``top``. They are written to the empty ``folder``."""
+class ReportCollector:
+    """Requests and collects the test reports of one run in the workspace ``top``.
+
+    The runners write their reports to ``folder``, which must be empty.
+    """
 
     def __init__(self, runners: Collection[Runner], top: Path, folder: Path) -> None:
         self._runners, self._top, self._folder = runners, top, folder
 
-    def request(self, environment: Mapping[str, str]) -> dict[str, str]:
-        """The environment with which the runners write their reports. Options that it already has are kept."""
+    def prepare_environment(self, environment: Mapping[str, str]) -> dict[str, str]:
+        """Return the environment extended so that the runners write reports. Existing options are kept."""
         variables = dict(environment)
 
         def add(name: str, option: str, separator: str = " ") -> None:
@@ -63,25 +66,33 @@ class Reporting:
             add("GOFLAGS", "-v")
         return variables
 
-    def collect(self, output: str, *, is_whole: bool) -> Report | NoReport:
-        """All single tests of the run, which has printed ``output``. Only the end of that may be left."""
+    def collect(self, output: str, *, is_whole: bool) -> RunnerReport | NoReport:
+        """Return the results of all individual tests, from the report files and from the run's ``output``.
+
+        ``is_whole`` is False if ``output`` is only the end of what was printed.
+        """
         printed = [read(output) for runner, read in _OUTPUT_READERS.items() if runner in self._runners]
-        if not is_whole and any(isinstance(each, Report) for each in printed):
+        if not is_whole and any(isinstance(each, RunnerReport) for each in printed):
             return NoReport.UNREADABLE
         try:
-            return reports.joined([*printed, *self._written()])
+            return reports.merge_reports([*printed, *self._read_report_files()])
         except OSError:
             return NoReport.UNREADABLE
 
-    def relative(self, text: str) -> str:
-        """The text with paths from the top of the workspace, which has another name in each run."""
+    def make_paths_relative(self, text: str) -> str:
+        """Remove the workspace's path from the paths in a text, since it differs in each run."""
         return text.replace(f"{self._top}/", "")
 
-    def _written(self) -> list[Report | NoReport]:
-        """The check can put anything there, such as a pipe, or a link to a file that its sandbox hides."""
+    def _read_report_files(self) -> list[RunnerReport | NoReport]:
+        """Read the report files that the runners have written.
+
+        Accept only regular files, since the check could put a pipe there, or a link to a file that its sandbox hides.
+        """
         paths = sorted(path for path in self._folder.iterdir() if path.suffix in _FILE_READERS)
-        about = [os.lstat(path) for path in paths]
-        are_files = not self._folder.is_symlink() and all(stat.S_ISREG(each.st_mode) for each in about)
-        if not are_files or sum(each.st_size for each in about) > BYTES_MAX:
+        statuses = [os.lstat(path) for path in paths]
+        are_files = not self._folder.is_symlink() and all(stat.S_ISREG(each.st_mode) for each in statuses)
+        if not are_files or sum(each.st_size for each in statuses) > BYTES_MAX:
             return [NoReport.UNREADABLE]
-        return [_FILE_READERS[path.suffix](self.relative(path.read_text("utf-8", "replace"))) for path in paths]
+        return [
+            _FILE_READERS[path.suffix](self.make_paths_relative(path.read_text("utf-8", "replace"))) for path in paths
+        ]

@@ -1,13 +1,13 @@
-"""`swoosh target prune`: deletes what SWOOSH still holds of a history that the user has rewritten.
+"""Implements `swoosh target prune`, which deletes SWOOSH's refs to history that the user has rewritten.
 
-The work on unfinished tasks stays, since it has not been carried over yet.
+The work on unfinished tasks stays, since it has not been rebased yet.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.agents.following.comparison import Comparer
+from cluster.agents.following.comparison import BranchComparer
 from cluster.agents.following.rebuild_request import read_target
 from cluster.agents.git.branches import RECORDED_TARGET_REF, Branches
 from cluster.agents.git.old_history import (
@@ -26,8 +26,11 @@ from swoosh.state import MergeQueue, TaskState
 
 @dataclass(frozen=True, slots=True)
 class OldHistory:
-    """What holds removed commits: ``refs`` and ``remote_branches`` with their commits, ``reflogs``, and the work on
-    ``unfinished`` tasks."""
+    """The refs, remote branches and reflogs that still hold commits which the user has removed.
+
+    ``refs`` and ``remote_branches`` map each name to its commit. ``unfinished`` lists the tasks whose work may hold
+    such commits too, but must stay.
+    """
 
     refs: dict[str, str]
     remote_branches: dict[str, str]
@@ -36,20 +39,20 @@ class OldHistory:
 
     @property
     def names(self) -> list[str]:
-        """All that can be deleted."""
+        """The names of everything that can be deleted, for a message to the user."""
         remote = (f"{each} on the remote" for each in self.remote_branches)
         return [*self.refs, *remote, *(f"the reflog of {each}" for each in self.reflogs)]
 
 
 async def find_old_history(home: Home, repository: MergeRepository, board: Seen, queue: MergeQueue) -> OldHistory:
-    """What holds commits that were left behind when the target was rebuilt.
+    """Find the refs and reflogs that hold commits which were left behind when the target was rebuilt.
 
     Raises:
-        ValueError: the target itself still has them.
+        ValueError: the target itself still has those commits.
         RepositoryError: git failed.
     """
     target, branches = await read_target(repository, board.rules), Branches(home.git_folder, home.remote)
-    if queue.resetting or (await Comparer(repository, board, queue, target).compare()).is_outdated:
+    if queue.resetting or (await BranchComparer(repository, board, queue, target).compare()).is_outdated:
         raise ValueError(
             f"{target.branch} is not rebuilt on {target.rules.base} yet. Run `swoosh up`, do what `swoosh report` then "
             "asks for, and try again"
@@ -60,7 +63,8 @@ async def find_old_history(home: Home, repository: MergeRepository, board: Seen,
     old = {*queue.following.removed, *queue.following.replaced, *submissions}
     old = await repository.find_missing_from(target.base_tip, await repository.find_missing_from(target.tip, old))
     removed = [each for each in queue.following.removed if each in old]
-    # What the user has purged may have come with a task, whose snapshots contain none of their commits.
+    # The content that the user has purged may have come with a task, whose snapshots contain none of the user's
+    # commits.
     tasks = {name for commit, name in submissions.items() if commit in old}
     refs = await list_refs_containing(branches, removed) | await list_task_refs(branches, tasks)
     remote = await list_remote_branches_containing(branches, removed)
@@ -83,19 +87,19 @@ async def find_old_history(home: Home, repository: MergeRepository, board: Seen,
 
 
 async def delete_old_history(home: Home, old: OldHistory) -> None:
-    """Delete the refs, unless they have moved, and empty the reflogs.
+    """Delete the refs unless they have moved, and empty the reflogs.
 
     Raises:
-        RepositoryError, ValueError: some are left.
+        RepositoryError, ValueError: some refs could not be deleted.
     """
     local, remote = Branches(home.git_folder), Branches(home.git_folder, home.remote)
     private = {name: commit for name, commit in old.refs.items() if not name.startswith(HEADS)}
-    await local.git("update-ref", "--stdin", send="".join(f"delete {name} {at}\n" for name, at in private.items()))
+    await local.git("update-ref", "--stdin", send="".join(f"delete {name} {tip}\n" for name, tip in private.items()))
     if old.reflogs:
         await local.git("reflog", "expire", "--expire=all", *old.reflogs)
-    branches = [(local, name.removeprefix(HEADS), at) for name, at in old.refs.items() if name not in private]
-    branches += [(remote, name, at) for name, at in old.remote_branches.items()]
-    if left := [name for place, name, at in branches if not await place.move(name, "", at)]:
+    branches = [(local, name.removeprefix(HEADS), tip) for name, tip in old.refs.items() if name not in private]
+    branches += [(remote, name, tip) for name, tip in old.remote_branches.items()]
+    if remaining := [name for owner, name, tip in branches if not await owner.move(name, "", tip)]:
         raise ValueError(
-            f"the branch {left[0]} stays, because it is checked out or has just moved; leave it, and try again"
+            f"the branch {remaining[0]} stays, because it is checked out or has just moved; leave it, and try again"
         )

@@ -5,66 +5,71 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from cluster.agents.following.policy.work import Work
+from cluster.agents.following.policy.work import TargetChange
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.log import Snapshot
-from cluster.agents.merging.messages import Landing, Messages
-from cluster.agents.merging.rebasing import carried_commit
+from cluster.agents.merging.log import QueueSnapshot
+from cluster.agents.merging.messages import BatchItem, MergeMessageWriter
+from cluster.agents.merging.rebasing import write_rebased_commit
 from swoosh.state import BoardTask, Check, TaskState
 
 
-class Rebuilt(NamedTuple):
-    """The tip of a rebuilt target, and those of its commits that are ``foreign``."""
+class RebuiltTarget(NamedTuple):
+    """The tip of a rebuilt target, and its ``foreign`` commits, which belong to no task."""
 
     tip: str
     foreign: Sequence[str] = ()
 
 
-async def write_target(
+async def write_rebuilt_target(
     repository: MergeRepository,
-    messages: Messages,
-    snapshot: Snapshot,
+    messages: MergeMessageWriter,
+    snapshot: QueueSnapshot,
     base: str,
-    applied: Sequence[tuple[Work, str]],
+    applied: Sequence[tuple[TargetChange, str]],
     check: Check,
-) -> Rebuilt:
-    """Commit each change with its tree, beginning on ``base``. The last tree has passed ``check``."""
+) -> RebuiltTarget:
+    """Write the commits for each applied change and its tree, starting at ``base``. The last tree passed ``check``."""
     tasks = snapshot.board.tasks
     approved = {
-        work.id: Landing(work.task, tasks[work.task], tree)
+        work.id: BatchItem(work.task, tasks[work.task], tree)
         for work, tree in applied
-        if work.task in tasks and await _is_as_approved(repository, work, tasks[work.task])
+        if work.task in tasks and await _is_approved_change(repository, work, tasks[work.task])
     }
-    batch, places = list(approved.values()), {name: index for index, name in enumerate(approved)}
+    batch, positions = list(approved.values()), {name: index for index, name in enumerate(approved)}
     tip, foreign, merges = base, [], []
     for work, tree in applied:
         assert work.commit, "it could not have been applied otherwise"
         (original,) = await repository.read_commits(work.commit.parents[-1:]) if work.task else [work.commit]
-        copy = await carried_commit(repository, original, tree, tip)
+        copy = await write_rebased_commit(repository, original, tree, tip)
         if not work.task:
             foreign.append(tip := copy)
             continue
         task = tasks.get(work.task)
         submission = task.commit if task and task.merged == work.id else work.commit.submission
         message = f"{work.commit.subject}\n\nTask: {work.task}\nSubmission: {submission}\n"
-        if (index := places.get(work.id)) is not None:
-            batch[index] = batch[index]._replace(carried=copy)
-            message = await messages.message(batch, index, tip, check, snapshot.rules, len(applied) - len(batch))
+        if (index := positions.get(work.id)) is not None:
+            batch[index] = batch[index]._replace(rebased_commit=copy)
+            message = await messages.write_message(batch, index, tip, check, snapshot.rules, len(applied) - len(batch))
         tip = await repository.commit(tree, [tip, copy], message)
         merges.append(tip)
     await repository.store_receipts(merges, messages.sign)
-    return Rebuilt(tip, foreign)
+    return RebuiltTarget(tip, foreign)
 
 
-async def _is_as_approved(repository: MergeRepository, work: Work, task: BoardTask) -> bool:
-    """Whether the task's approvals are for this change. They are not if the user's rewrite has altered it. A removed
-    task has none left."""
+async def _is_approved_change(repository: MergeRepository, work: TargetChange, task: BoardTask) -> bool:
+    """Return whether the task's approvals apply to this change.
+
+    They do not if the user's rewrite has altered the change. A task that was removed after the retention period has no
+    approvals left.
+    """
     if task.removed:
         return False
     if (task.state, task.merged) != (TaskState.MERGED, work.id) or not (work.commit and work.commit.receipt):
         return False
     if work.commit.id == work.id:
         return True
-    known = [await repository.compute_change_id(each.change) for each in await repository.read_commits([work.id])]
+    original_ids = [
+        await repository.compute_change_id(each.change) for each in await repository.read_commits([work.id])
+    ]
     change = await repository.compute_change_id(work.commit.change)
-    return change in known if known else change == task.change
+    return change in original_ids if original_ids else change == task.change

@@ -1,13 +1,16 @@
-"""`swoosh target rebuild`: records a person's request and answers. A merger then rebuilds and checks the target."""
+"""Implements `swoosh target rebuild`, which records a person's request and answers.
+
+A merger then rebuilds and checks the target.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from cluster.agents.following.comparison import Comparer
+from cluster.agents.following.comparison import BranchComparer
 from cluster.agents.following.policy import texts
-from cluster.agents.following.policy.work import Work
+from cluster.agents.following.policy.work import TargetChange
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.policy.merging.problems import full_text
 from cluster.agents.policy.merging.target import TARGET, Target
@@ -21,40 +24,40 @@ from swoosh.state import RebuildAnswer, RebuildChoice, TaskRules
 _TRIES = 5
 
 
-class Requested(NamedTuple):
-    """The work that was ``answered`` for, and that which is still ``in_doubt``."""
+class RebuildRequestResult(NamedTuple):
+    """The work for which a rebuild request has recorded an answer, and the work that is still ``in_doubt``."""
 
     target: Target
-    answered: Sequence[Work]
-    in_doubt: Sequence[Work]
+    answered: Sequence[TargetChange]
+    in_doubt: Sequence[TargetChange]
 
 
 async def request_rebuild(
     board: Board, repository: MergeRepository, choice: RebuildChoice | None, names: Sequence[str] = ()
-) -> Requested:
-    """Ask for a rebuild, with ``choice`` for the named tasks or commits, or else for all work that is in doubt.
+) -> RebuildRequestResult:
+    """Request a rebuild, and record ``choice`` for the named tasks or commits, or else for all work in doubt.
 
     Raises:
-        ValueError: nothing was recorded; the text says what to do.
+        ValueError: nothing was recorded. The message says what to do.
         RepositoryError: git failed.
     """
-    target, untaken, in_doubt = await _read(board, repository)
+    target, untaken, in_doubt = await _read_untaken_work(board, repository)
     if choice is None and in_doubt:
-        raise ValueError(full_text(texts.in_doubt(target, in_doubt)))
-    chosen = _chosen(choice, names, untaken, in_doubt) if choice else []
+        raise ValueError(full_text(texts.work_in_doubt_warning(target, in_doubt)))
+    chosen = _select_work(choice, names, untaken, in_doubt) if choice else []
     if choice is RebuildChoice.REDO:
         await _check_not_removed(board, chosen)
     answers = [RebuildAnswer(each.id, choice, each.task or "") for each in chosen if choice]
     for start in range(0, len(answers) or 1, limits.LOCATIONS_MAX):
-        await _record(board, answers[start : start + limits.LOCATIONS_MAX])
-    return Requested(target, chosen, (await _read(board, repository))[2] if chosen else [])
+        await _record_answers(board, answers[start : start + limits.LOCATIONS_MAX])
+    return RebuildRequestResult(target, chosen, (await _read_untaken_work(board, repository))[2] if chosen else [])
 
 
 async def read_target(repository: MergeRepository, rules: TaskRules) -> Target:
-    """Both branches.
+    """Read the newest commits of the target and of the base branch.
 
     Raises:
-        ValueError: one is missing.
+        ValueError: one of the branches is missing.
     """
     branch = rules.target or TARGET
     tips = await repository.tips(branch, *filter(None, [rules.base]))
@@ -65,36 +68,38 @@ async def read_target(repository: MergeRepository, rules: TaskRules) -> Target:
     return Target(branch, tips[branch], tips[rules.base], rules)
 
 
-async def _read(board: Board, repository: MergeRepository) -> tuple[Target, Sequence[Work], list[Work]]:
-    """The branches, the work that is not taken, and that which is in doubt."""
-    seen, queue = await board.read_with_queue()
-    if seen.rules.delivery or seen.rules.base == (seen.rules.target or TARGET):
-        raise ValueError(f"this project's work goes straight into {seen.rules.base}, so there is nothing to rebuild")
-    target = await read_target(repository, seen.rules)
-    comparer = Comparer(repository, seen, queue, target)
+async def _read_untaken_work(
+    board: Board, repository: MergeRepository
+) -> tuple[Target, Sequence[TargetChange], list[TargetChange]]:
+    """Return both branches, the work that the user has not taken, and the work that needs their decision."""
+    current, queue = await board.read_with_queue()
+    if current.rules.delivery or current.rules.base == (current.rules.target or TARGET):
+        raise ValueError(f"this project's work goes straight into {current.rules.base}, so there is nothing to rebuild")
+    target = await read_target(repository, current.rules)
+    comparer = BranchComparer(repository, current, queue, target)
     untaken = (await comparer.compare()).untaken
     return target, untaken, [each for each in untaken if each.doubt] or (await comparer.replay(untaken)).conflicts
 
 
-def _chosen(
-    choice: RebuildChoice, names: Sequence[str], untaken: Sequence[Work], in_doubt: Sequence[Work]
-) -> list[Work]:
-    known = {each.id: each for each in (*untaken, *in_doubt)}.values()
-    if unknown := [one_line(name) for name in names if name not in map(texts.name_of, known)]:
-        left = f"that is {texts.names_of(untaken)}" if untaken else "there is none"
-        raise ValueError(f"{listed(unknown)} is not among the merged work that you have not taken; {left}")
-    chosen = [each for each in known if texts.name_of(each) in names] if names else list(in_doubt)
+def _select_work(
+    choice: RebuildChoice, names: Sequence[str], untaken: Sequence[TargetChange], in_doubt: Sequence[TargetChange]
+) -> list[TargetChange]:
+    candidates = {each.id: each for each in (*untaken, *in_doubt)}.values()
+    if unknown := [one_line(name) for name in names if name not in map(texts.work_name, candidates)]:
+        hint = f"that is {texts.format_work_names(untaken)}" if untaken else "there is none"
+        raise ValueError(f"{listed(unknown)} is not among the merged work that you have not taken; {hint}")
+    chosen = [each for each in candidates if texts.work_name(each) in names] if names else list(in_doubt)
     if not chosen:
-        raise ValueError(f"no work is in doubt; name the tasks that you mean: {texts.REBUILD} --{choice} TASK")
+        raise ValueError(f"no work is in doubt; name the tasks that you mean: {texts.REBUILD_COMMAND} --{choice} TASK")
     for each in chosen if choice is RebuildChoice.KEEP else ():
         if each.doubt and not each.doubt.can_be_kept:
             raise ValueError(
-                f"{texts.name_of(each)} cannot be kept: {each.doubt.reason}. Use --taken, --redo or --drop"
+                f"{texts.work_name(each)} cannot be kept: {each.doubt.reason}. Use --taken, --redo or --drop"
             )
     return chosen
 
 
-async def _check_not_removed(board: Board, work: Sequence[Work]) -> None:
+async def _check_not_removed(board: Board, work: Sequence[TargetChange]) -> None:
     tasks = (await board.read()).tasks
     if removed := [each.task for each in work if each.task in tasks and tasks[each.task].removed]:
         raise ValueError(
@@ -103,8 +108,11 @@ async def _check_not_removed(board: Board, work: Sequence[Work]) -> None:
         )
 
 
-async def _record(board: Board, answers: Sequence[RebuildAnswer]) -> None:
-    """Answers name their commits, so they stay right whatever a merger has recorded meanwhile."""
+async def _record_answers(board: Board, answers: Sequence[RebuildAnswer]) -> None:
+    """Record the request and its answers, and retry if a merger's step gets in between.
+
+    Each answer names its commit, so it stays valid whatever a merger has recorded meanwhile.
+    """
     for tries_left in reversed(range(_TRIES)):
         outcome = await board.request_rebuild((await board.read_with_queue())[1], answers)
         if isinstance(outcome, Accepted):

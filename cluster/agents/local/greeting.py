@@ -15,8 +15,8 @@ from cluster.agents.local.teams import Agents
 from cluster.agents.policy.reports.report import NOT_BEFORE_REBUILD
 from cluster.agents.policy.rules import reviewers_for
 from cluster.agents.policy.status.usage import budget_text
-from cluster.agents.take.manual_merge import takeover
-from cluster.agents.take.untaken import difference
+from cluster.agents.take.manual_merge import plan_manual_merge
+from cluster.agents.take.untaken import compare_with_target
 from swoosh.client.tasks import Seen
 from swoosh.state import MergeQueue, TaskRules
 
@@ -83,8 +83,8 @@ async def other_branch(home: Home, rules: TaskRules) -> list[str]:
 
 
 async def _with_merges(home: Home, board: Seen, queue: MergeQueue) -> list[str]:
-    waiting = await takeover(home, board.rules)
-    found = await difference(home, board, queue) if waiting.commits else None
+    waiting = await plan_manual_merge(home, board.rules)
+    found = await compare_with_target(home, board, queue) if waiting.commits else None
     if found and found.is_outdated:
         return [f"Take over:    {NOT_BEFORE_REBUILD}"]
     count = f"   ({waiting.commits} commits wait)" if found and found.untaken else ""  # a squash leaves commits behind

@@ -16,8 +16,8 @@ from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.rules import LOWERED, approved_enough
 from cluster.agents.policy.startup.start import ChangeRules, Configure, LimitFollowUps, Rights, SetBudgets, rule_steps
-from cluster.agents.take.manual_merge import people_made
-from cluster.agents.take.untaken import untaken_work
+from cluster.agents.take.manual_merge import list_commits_by_people
+from cluster.agents.take.untaken import list_untaken_work
 from cluster.network.repositories import repository_of
 from swoosh.client import Accepted, Board, Client, Outcome, Refused, Unavailable
 from swoosh.client.tasks import Seen
@@ -55,7 +55,7 @@ async def can_follow(home: Home, board: Board, base: str) -> bool:
     seen, queue = await board.read_with_queue()
     if home.remote or not queue.following or queue.foreign:
         return False
-    return not await untaken_work(home, Seen(replace(seen.rules, base=base), seen.tasks), queue)
+    return not await list_untaken_work(home, Seen(replace(seen.rules, base=base), seen.tasks), queue)
 
 
 async def check_new_base(home: Home, rules: TaskRules, base: str) -> None:
@@ -70,7 +70,7 @@ async def check_new_base(home: Home, rules: TaskRules, base: str) -> None:
     if rules.target != TARGET or not {TARGET, base} <= tips.keys():
         return
     ends = tips[base], tips[TARGET]
-    more = len(await people_made(home.git_folder, *ends))
+    more = len(await list_commits_by_people(home.git_folder, *ends))
     if rules.base in tips:
         more = int(await git(home.git_folder, "rev-list", "--count", "..".join(ends)))
     if more:

@@ -14,7 +14,7 @@ from cluster.agents.local.files import log_file, record_file
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.reports.report import Report, RunRecord, RunState, report_of
 from cluster.agents.policy.views.source import Source
-from cluster.agents.take.manual_merge import takeover
+from cluster.agents.take.manual_merge import plan_manual_merge
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, ClientError, Policy
 from swoosh.client.task_index import changed_tasks
@@ -124,14 +124,14 @@ def _with_true_state(home: Home, record: RunRecord) -> RunRecord:
 
 async def report_on(home: Home, record: RunRecord, now_ms: int, *, cluster_answers: bool) -> Report:
     """The report on this record, and on what waits in the repository's target branch."""
-    from cluster.agents.take.outstanding import outstanding
+    from cluster.agents.take.outstanding import read_outstanding_work
 
     commits, command, work = None, None, None
     with suppress(
         RepositoryError, OSError
     ):  # the remote is away or the disk full; the rest of the report is still true
-        commits, command = await takeover(home, record.rules)
-        work = await outstanding(home, record.board, record.queue)
+        commits, command = await plan_manual_merge(home, record.rules)
+        work = await read_outstanding_work(home, record.board, record.queue)
     return report_of(
         record,
         now_ms=now_ms,

@@ -21,7 +21,7 @@ from cluster.agents.interfaces import SetupFailed
 from cluster.agents.local import passed_trial
 from cluster.agents.local.trial_run import Progress, Trial, trial_run
 from cluster.agents.merging.interfaces import MergeConflict
-from cluster.agents.merging.trial_merges import TrialMerges
+from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.policy.ecosystems.detection import UsualCheck, is_read, usual_checks
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.rules import RuleOptions
@@ -227,7 +227,7 @@ async def first_commit(workspaces: Workspaces, rules: TaskRules) -> str:
     tip, newest = await GitRepository(workspaces).base(rules), await missing_commit(workspaces.home, rules)
     if newest is None:
         return tip
-    async with TrialMerges(workspaces) as merges:
+    async with TrialMerger(workspaces) as merges:
         merged = await merges.merge(tip, newest, rules)
     return newest if isinstance(merged, MergeConflict) else merged.commit
 

@@ -20,7 +20,7 @@ from cluster.agents import names
 from cluster.agents.adapters.registry import edits_outside_its_folder
 from cluster.agents.checks.running import read_check_timeout
 from cluster.agents.connecting import open_client
-from cluster.agents.evidence.checker import GitChecker
+from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import Home, find_home
@@ -212,7 +212,7 @@ async def joined(where: Path, word: str, clock: Clock, *, exactly: bool = False)
     home = await find_home(where)
     member, folder = home.membership(), home.folder / "agents"
     repository = GitRepository(Workspaces(home, clock, SandboxMode.OFF, root=_root(home, word)))
-    checker = GitChecker(Workspaces(home, clock, SandboxMode.OFF), read_check_timeout(home))
+    checker = GitEvidenceChecker(Workspaces(home, clock, SandboxMode.OFF), read_check_timeout(home))
     examiner = Examiner(checker, EvidenceMode.OFF)
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(open_client(home, home.key(), POLICY))

@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import Any, Concatenate, ParamSpec
 
 from cluster.agents.checks.output_location import describe_output_location
-from cluster.agents.evidence.examiner import Failed
+from cluster.agents.evidence.examiner import ExaminationFailure
 from cluster.agents.home import Home
 from cluster.agents.interfaces import NO_CHANGE, GateRefusal, RepositoryError, SavedWork, Submission
 from cluster.agents.mcp.session import Session
@@ -280,7 +280,7 @@ async def _submission(attempt: Attempt, saved: SavedWork, summary: str) -> Submi
 
 async def _tested(session: Session, attempt: Attempt, saved: SavedWork, submission: Submission) -> Submission:
     tested = await attempt.test(session.examiner, saved, submission)
-    if isinstance(tested, Failed):
+    if isinstance(tested, ExaminationFailure):
         reason = attempt.explained(tested.reason, saved, submission)
         raise NotDone(f"{attempt.name} is still yours, and not handed in: {reason}\nFix that and call `done` again.")
     return tested

@@ -1,27 +1,30 @@
-"""When a merger checks again while the target fails by itself. The cause may lie outside the repository."""
+"""Schedules further checks while the target fails the check by itself, since the cause may be temporary."""
 
 from __future__ import annotations
 
 import math
 
-from cluster.agents.merging.recorded_checks import AGAIN_SECONDS
+from cluster.agents.merging.recorded_checks import RETEST_SECONDS
 from cluster.agents.policy.merging.check_results import Results
 from cluster.runtime.clock import Clock
 
-REPAIRS_AGAIN_SECONDS = 3_600.0
-"""How soon the submissions that have not mended a broken target are all tried again."""
+REPAIR_RETRY_SECONDS = 3_600.0
+"""How soon the submissions that have not fixed a broken target are all tried again."""
 
 
-class BrokenTarget:
-    """One merger's timers, and the submissions that it has tried. A new merger tries everything once more."""
+class BrokenTargetRetries:
+    """Tracks when to check a broken target again, and which submissions have failed to fix it.
+
+    This state belongs to one merger, so a new merger tries every submission once more.
+    """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._retest_at = self._next_round_at = -math.inf
         self._round_began = 0
-        """The number of the last check before the present round of tries."""
+        """The number of the last check before the current round of tries."""
         self._tried: set[tuple[str, str]] = set()
-        """Rules and tree of each try that has failed. Other mergers' checks may push those out of the log's record."""
+        """The rules' hash and the tree of each failed try. The log may drop these when other mergers record checks."""
 
     @property
     def is_retest_due(self) -> bool:
@@ -29,21 +32,21 @@ class BrokenTarget:
         return self._clock.monotonic() >= self._retest_at
 
     def update(self, results: Results) -> None:
-        """Begin a new round of tries if it is due, or if the target has passed."""
+        """Begin a new round of trying all submissions if that is due, or if the target has passed its check."""
         if self._clock.monotonic() >= self._next_round_at or results.has_passed(results.target):
             self._next_round_at, self._tried = math.inf, set()
             self._round_began = max((each.number for each in results.checks), default=0)
 
-    def passes_over(self, tree: str, results: Results) -> bool:
-        """Whether the target is broken, and the submission that gives this tree has not mended it in this round."""
+    def should_skip(self, tree: str, results: Results) -> bool:
+        """Return whether the target is broken, and the submission with this tree has failed to fix it in this round."""
         if results.is_no_repair(tree, self._round_began):
             self._tried.add((results.rules, tree))
         return results.is_target_broken and (results.rules, tree) in self._tried
 
-    def target_checked(self) -> None:
-        """Note that the target itself was just checked."""
-        self._retest_at = self._clock.monotonic() + AGAIN_SECONDS
+    def mark_target_checked(self) -> None:
+        """Note that the target itself was just checked, and schedule its next check."""
+        self._retest_at = self._clock.monotonic() + RETEST_SECONDS
 
-    def all_tried(self) -> None:
-        """Note that no waiting submission mends the target."""
-        self._next_round_at = min(self._next_round_at, self._clock.monotonic() + REPAIRS_AGAIN_SECONDS)
+    def mark_all_tried(self) -> None:
+        """Note that no waiting submission fixes the target, and schedule the next round of tries."""
+        self._next_round_at = min(self._next_round_at, self._clock.monotonic() + REPAIR_RETRY_SECONDS)

@@ -1,79 +1,85 @@
 """Merges accepted submissions into the target branch, in batches that are checked together.
 
-The branch moves only from the commit on which the merges were made, and all else that matters is in the log. So several
-mergers may serve the queue at once, and each may be killed at any time.
+The branch moves only if it is still at the commit on which the merges were made, and all other state that matters is in
+the log. So several mergers may serve the queue at once, and each may be killed at any time.
 """
 
 from __future__ import annotations
 
-from cluster.agents.merge_queue.batches import Batches, Passed
+from cluster.agents.merge_queue.batches import BatchTester, PassedBatch
 from cluster.agents.merge_queue.policy.decision import BATCH_MAX
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.log import QueueLog, Snapshot
-from cluster.agents.merging.messages import Messages
-from cluster.agents.merging.progress import Progress
-from cluster.agents.merging.rebasing import carried_commit
-from cluster.agents.policy.merging.target import Target, is_merge_of, landed
+from cluster.agents.merging.log import MergerLog, QueueSnapshot
+from cluster.agents.merging.messages import MergeMessageWriter
+from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.rebasing import write_rebased_commit
+from cluster.agents.policy.merging.target import Target, find_checked_merge, is_merge_of
 from cluster.agents.target_branch.keeper import TargetKeeper
 
 _LATEST_COMMITS = 4 * BATCH_MAX
-"""Among how many of the target's commits a merge that was not reported yet is looked for."""
+"""How many of the target's newest commits are searched for merges that are not recorded yet."""
 
 
 class MergeQueueDriver:
     """Serves the merge queue for one merger. Its methods expect a target that is at its recorded commit."""
 
     def __init__(
-        self, repository: MergeRepository, log: QueueLog, keeper: TargetKeeper, batches: Batches, messages: Messages
+        self,
+        repository: MergeRepository,
+        log: MergerLog,
+        keeper: TargetKeeper,
+        batches: BatchTester,
+        messages: MergeMessageWriter,
     ) -> None:
         self._repository, self._log, self._keeper = repository, log, keeper
         self._batches, self._messages = batches, messages
 
-    async def record_merges(self, snapshot: Snapshot, target: Target) -> Progress:
-        """Record which tasks are on the target, whichever merger has put them there."""
+    async def record_merges(self, snapshot: QueueSnapshot, target: Target) -> PassOutcome:
+        """Record the waiting tasks whose merge is already on the target, whichever merger has put it there."""
         checked = {
             name: task
             for name, task in snapshot.waiting.items()
             if any(each.passed for each in task.checks or ()) or not self._log.shares_checks
         }
         latest = await self._repository.history(target.tip, most=_LATEST_COMMITS) if checked else []
-        found: dict[str, tuple[str, int]] = {}
+        merges: dict[str, tuple[str, int]] = {}
         for name, task in checked.items():
-            if where := landed(name, task, latest):
-                found[name] = where.commit, where.check.number
-            elif not self._log.shares_checks:  # then nothing is known of other mergers' checks
-                found.update((name, (each.id, 0)) for each in latest if is_merge_of(each, name, task))
-        if not found:
-            return Progress.NOTHING
-        await self._repository.delete_merged_branches(list(found), target.tip)
+            if merge := find_checked_merge(name, task, latest):
+                merges[name] = merge.commit, merge.check.number
+            elif not self._log.shares_checks:  # the checks of other mergers are unknown
+                merges.update((name, (each.id, 0)) for each in latest if is_merge_of(each, name, task))
+        if not merges:
+            return PassOutcome.NOTHING
+        await self._repository.delete_merged_branches(list(merges), target.tip)
         for each in latest:
-            if each.task in found and each.submission == checked[each.task].commit not in each.parents:  # carried over
+            # it was rebased
+            if each.task in merges and each.submission == checked[each.task].commit not in each.parents:
                 await self._repository.delete_merged_branches([each.task], each.submission)
-        for name, (commit, check) in found.items():
-            await self._log.merged(name, checked[name], commit, check)
-        return Progress.CHANGED
+        for name, (commit, check) in merges.items():
+            await self._log.record_merge(name, checked[name], commit, check)
+        return PassOutcome.CHANGED
 
-    async def advance(self, snapshot: Snapshot, target: Target) -> Progress:
-        """Take the next step with the waiting submissions."""
+    async def advance(self, snapshot: QueueSnapshot, target: Target) -> PassOutcome:
+        """Take the next step with the waiting submissions, and merge a batch once it has passed its check."""
         if not snapshot.waiting:
-            return Progress.NOTHING
+            return PassOutcome.NOTHING
         if not await self._keeper.can_move(target):
-            return Progress.BLOCKED
+            return PassOutcome.BLOCKED
         step = await self._batches.advance(snapshot, target, list(snapshot.waiting))
-        if isinstance(step, Progress):
+        if isinstance(step, PassOutcome):
             return step
         await self._merge_batch(snapshot, target, step)
-        return Progress.CHANGED
+        return PassOutcome.CHANGED
 
-    async def _merge_batch(self, snapshot: Snapshot, target: Target, passed: Passed) -> None:
-        """Write the merge commits, whose receipts name the check, and move the target. The next pass records that."""
+    async def _merge_batch(self, snapshot: QueueSnapshot, target: Target, passed: PassedBatch) -> None:
+        """Write a batch's merge commits with their receipts, and move the target. The next pass records the merges."""
         tip, merges = target.tip, []
         for index, each in enumerate(passed.batch):
-            if each.name in passed.carried:
+            if each.name in passed.rebased:
                 (original,) = await self._repository.read_commits([each.task.commit])
-                copy = await carried_commit(self._repository, original, each.tree, tip)
-                passed.batch[index] = each._replace(carried=copy)
-            message = await self._messages.message(passed.batch, index, tip, passed.check, snapshot.rules)
+                copy = await write_rebased_commit(self._repository, original, each.tree, tip)
+                passed.batch[index] = each._replace(rebased_commit=copy)
+            message = await self._messages.write_message(passed.batch, index, tip, passed.check, snapshot.rules)
             tip = await self._repository.commit(each.tree, [tip, passed.batch[index].parent], message)
             merges.append(tip)
         await self._repository.store_receipts(merges, self._messages.sign)

@@ -10,57 +10,60 @@ from cluster.agents.policy.commits.model import Change, Commit, Committer, FileE
 
 _FORMAT = ("--no-commit-header", "--encoding=UTF-8", "--format=%H %T %P%n%ce%n%B%x00")
 _PATHS_MAX = 200
-"""How many paths fit on any command line."""
+"""This many paths fit on any command line."""
 
 
 async def read_history(
     git: Git, tip: str, without: Sequence[str], *, first_parent: bool, paths: Sequence[str], most: int
 ) -> list[Commit]:
-    """See ``MergeRepository.history``."""
-    options = ["--first-parent" if first_parent else "--topo-order"]  # the latter reads all commits before it prints
+    """Return ``tip`` and its ancestors, oldest first. ``MergeRepository.history`` describes the arguments."""
+    # --topo-order reads all commits before it prints
+    options = ["--first-parent" if first_parent else "--topo-order"]
     if most and not paths:
         options.append(f"--max-count={most}")
     revisions = f"{tip}\n" + "".join(f"^{each}\n" for each in without)
     records = await git.read_entries("rev-list", *_FORMAT, *options, "--stdin", send=revisions)
-    commits = _without_false_mergers([_parse(each.removeprefix("\n")) for each in records])
+    commits = _reclassify_false_merger_commits([_parse_commit(each.removeprefix("\n")) for each in records])
     if paths:
-        changing = await _changing(git, commits, paths)
+        changing = await _find_commits_changing(git, commits, paths)
         commits = [each for each in commits if each.id in changing]
     return commits[: most or None][::-1]
 
 
 async def read_commits(git: Git, names: Sequence[str]) -> list[Commit]:
-    """See ``MergeRepository.read_commits``."""
+    """Read these commits, and skip any that the repository lacks."""
     if not names:
         return []
-    words = ("rev-list", *_FORMAT, "--no-walk=unsorted", "--ignore-missing", "--stdin")
-    records = await git.read_entries(*words, send="".join(f"{each}\n" for each in names))
-    return [_parse(each.removeprefix("\n")) for each in records]
+    arguments = ("rev-list", *_FORMAT, "--no-walk=unsorted", "--ignore-missing", "--stdin")
+    records = await git.read_entries(*arguments, send="".join(f"{each}\n" for each in names))
+    return [_parse_commit(each.removeprefix("\n")) for each in records]
 
 
 async def read_edits(git: Git, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
-    """See ``MergeRepository.read_edits``."""
+    """Return the edits that each change makes to files. A renamed file counts as deleted and added."""
     if not changes:
         return {}
-    words = ("diff-tree", "--stdin", "-r", "-z", "--root", "--always", "--no-renames", "--ignore-submodules=none")
-    asked = "".join(f"{each.after} {each.before}\n" if each.before else f"{each.after}\n" for each in changes)
-    fields, found = iter(await git.read_entries(*words, send=asked)), list[list[FileEdit]]()
+    arguments = ("diff-tree", "--stdin", "-r", "-z", "--root", "--always", "--no-renames", "--ignore-submodules=none")
+    request = "".join(f"{each.after} {each.before}\n" if each.before else f"{each.after}\n" for each in changes)
+    fields, edits = iter(await git.read_entries(*arguments, send=request)), list[list[FileEdit]]()
     for field in fields:
         if field.startswith(":"):
             old_mode, new_mode, old, new, _ = field[1:].split()
-            found[-1].append(FileEdit(next(fields), _version(old_mode, old), _version(new_mode, new)))
+            edits[-1].append(
+                FileEdit(next(fields), _format_file_version(old_mode, old), _format_file_version(new_mode, new))
+            )
         else:
-            found.append([])
-    if len(found) != len(changes):
+            edits.append([])
+    if len(edits) != len(changes):
         raise GitError("git diff-tree: a commit is missing or damaged; `git fsck` says which")
-    return dict(zip(changes, map(frozenset, found), strict=True))
+    return dict(zip(changes, map(frozenset, edits), strict=True))
 
 
-def _version(mode: str, content: str) -> str | None:
+def _format_file_version(mode: str, content: str) -> str | None:
     return f"{mode} {content}" if int(mode) else None
 
 
-def _parse(record: str) -> Commit:
+def _parse_commit(record: str) -> Commit:
     names, email, message = record.split("\n", 2)
     commit, tree, *parents = names.split()
     committer = Committer.AGENT if email.endswith(AGENT_EMAIL_SUFFIX) else Committer.PERSON
@@ -73,8 +76,11 @@ def _parse(record: str) -> Commit:
     )
 
 
-def _without_false_mergers(newest_first: Sequence[Commit]) -> list[Commit]:
-    """An agent can commit in the merger's name. So a commit that came only with a submission is never a merger's."""
+def _reclassify_false_merger_commits(newest_first: Sequence[Commit]) -> list[Commit]:
+    """Mark commits as an agent's if they have the merger's name but reached the branch only through a submission.
+
+    An agent can commit under any name, so the name alone proves nothing.
+    """
     outside_submissions, commits = {each.id for each in newest_first[:1]}, []
     for each in newest_first:
         if each.id in outside_submissions:
@@ -84,11 +90,19 @@ def _without_false_mergers(newest_first: Sequence[Commit]) -> list[Commit]:
     return commits
 
 
-async def _changing(git: Git, commits: Sequence[Commit], paths: Sequence[str]) -> set[str]:
-    """The commits that change one of these paths against their first parent."""
+async def _find_commits_changing(git: Git, commits: Sequence[Commit], paths: Sequence[str]) -> set[str]:
+    """Return the ids of the commits that change one of these paths compared with their first parent."""
     pairs = "".join(f"{' '.join((each.id, *each.parents[:1]))}\n" for each in commits)
-    words = ("--literal-pathspecs", "diff-tree", "--stdin", "-r", "--root", "--no-patch", "--ignore-submodules=none")
-    found = set[str]()
+    arguments = (
+        "--literal-pathspecs",
+        "diff-tree",
+        "--stdin",
+        "-r",
+        "--root",
+        "--no-patch",
+        "--ignore-submodules=none",
+    )
+    commit_ids = set[str]()
     for start in range(0, len(paths), _PATHS_MAX):
-        found.update((await git(*words, "--", *paths[start : start + _PATHS_MAX], send=pairs)).split())
-    return found
+        commit_ids.update((await git(*arguments, "--", *paths[start : start + _PATHS_MAX], send=pairs)).split())
+    return commit_ids

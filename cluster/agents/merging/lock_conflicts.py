@@ -1,8 +1,8 @@
-"""Resolves a conflict in lock files with their package managers, so that no agent has to.
+"""Resolves conflicts in lock files by running their package managers, so that no agent has to.
 
-The tool starts from one side's lock file, and adds what the merged manifests ask for. If that loses an upgrade of the
-other side, it starts from that one instead. It may run the project's code, so it gets a workspace of its own, from
-which nothing but the lock files is taken afterwards.
+The package manager starts from one side's lock file, and adds what the merged manifests require. If that loses an
+upgrade of the other side, it starts again from the other side's file. It may run the project's code, so it gets its own
+workspace, from which only the lock files are taken afterwards.
 """
 
 from __future__ import annotations
@@ -26,51 +26,64 @@ _BYTES_MAX = 64 << 20
 
 
 def are_lock_files(paths: Collection[str]) -> bool:
-    """Whether there are any paths, and all have the names of lock files."""
+    """Return whether there is at least one path, and all paths are named like lock files."""
     return bool(paths) and all(matches(LOCK_FILES, path) for path in paths)
 
 
-class _Side(NamedTuple):
+class _LockFileSide(NamedTuple):
     version: FileVersion
     text: str
 
 
 class LockConflict(NamedTuple):
-    """A lock file's text in the merge base, and its two ``sides``. The tool starts from the first one."""
+    """A conflicted lock file, with its text in the merge base and its two ``sides``.
+
+    The package manager starts from the first side.
+    """
 
     lock: LockFile
     base: str
-    sides: tuple[_Side, _Side]
+    sides: tuple[_LockFileSide, _LockFileSide]
 
 
-async def choose_sides(git: Git, unmerged: UnmergedFiles, commit: str, *, only_ours: bool) -> list[LockConflict] | None:
-    """During a merge of ``commit``, stage the version of each lock file from which its tool should start.
+async def prepare_lock_conflicts(
+    git: Git, unmerged: UnmergedFiles, commit: str, *, only_ours: bool
+) -> list[LockConflict] | None:
+    """During a merge of ``commit``, check out the version of each lock file that its package manager starts from.
 
-    The tool can only repeat what a side has done to its manifests. An upgrade in the lock file alone would be lost, so
-    that side is the one to start from. Returns None if both are, or if a conflict is of another kind.
+    A package manager can only repeat what a side has changed in its manifests. An upgrade in the lock file alone would
+    be lost, so the side with such an upgrade is the one to start from. Return the conflicts, or None if neither side
+    has changed the manifests, or if there is another kind of conflict.
     """
     base = await git("merge-base", "HEAD", commit)
-    ours = {} if only_ours else await _affected_locks(git, base, "HEAD")
-    theirs = await _affected_locks(git, base, commit)
+    ours = {} if only_ours else await _find_affected_lock_files(git, base, "HEAD")
+    theirs = await _find_affected_lock_files(git, base, commit)
     locks, conflicts = ours | theirs, []
     for path, stages in unmerged.items():
         if path not in locks or any(side not in stages or stages[side].mode != LOCK_MODE for side in (OURS, THEIRS)):
             return None
         blobs = await git.read_blobs(each.object for each in stages.values())
         texts = {name: blob.decode(errors="surrogateescape") for name, blob in zip(stages, blobs, strict=True)}
-        first, second = (_Side(stages[x], texts[x]) for x in ((OURS, THEIRS) if path in theirs else (THEIRS, OURS)))
+        first, second = (
+            _LockFileSide(stages[x], texts[x]) for x in ((OURS, THEIRS) if path in theirs else (THEIRS, OURS))
+        )
         conflicts.append(LockConflict(locks[path], texts.get(BASE, ""), (first, second)))
-    await _check_out(git, {each.lock.path: each.sides[0].version for each in conflicts})
+    await _check_out_files(git, {each.lock.path: each.sides[0].version for each in conflicts})
     return conflicts
 
 
-async def regenerate(workspace: GitWorkspace, git: Git, conflicts: Collection[LockConflict]) -> dict[str, str] | None:
-    """{path: content} as the tools write them. None if one fails, or cannot keep the upgrades of both sides."""
+async def regenerate_lock_files(
+    workspace: GitWorkspace, git: Git, conflicts: Collection[LockConflict]
+) -> dict[str, str] | None:
+    """Run the package managers, and return the new content of each lock file by its path.
+
+    Return None if a package manager fails, or cannot keep the upgrades of both sides.
+    """
     written = {}
     for lock, base, sides in conflicts:
         for start, other in (sides, sides[::-1]):
-            await _check_out(git, {lock.path: start.version})
-            if (text := await _updated(workspace, lock, start.text)) is None:
+            await _check_out_files(git, {lock.path: start.version})
+            if (text := await _run_package_manager(workspace, lock, start.text)) is None:
                 return None
             if not loses_upgrade(base, start.text, other.text, text):
                 written[lock.path] = text
@@ -80,8 +93,11 @@ async def regenerate(workspace: GitWorkspace, git: Git, conflicts: Collection[Lo
     return written
 
 
-async def _updated(workspace: GitWorkspace, lock: LockFile, old: str) -> str | None:
-    """None if the tool fails, or writes a secret, such as a registry's token."""
+async def _run_package_manager(workspace: GitWorkspace, lock: LockFile, old: str) -> str | None:
+    """Update a lock file with its package manager, and return the new text.
+
+    Return None if the package manager fails or writes a secret, such as a registry's token.
+    """
     try:
         await update_lock_file(workspace, lock)
     except SetupFailed:
@@ -94,13 +110,13 @@ async def _updated(workspace: GitWorkspace, lock: LockFile, old: str) -> str | N
     return new if scanner().redact_text(added) == added else None
 
 
-async def _check_out(git: Git, files: Mapping[str, FileVersion]) -> None:
+async def _check_out_files(git: Git, files: Mapping[str, FileVersion]) -> None:
     await stage_files(git, files)
     await git(
         *PLAIN_MERGE_OPTIONS, "checkout-index", "--force", "--index", "-z", "--stdin", send=join_nul_terminated(files)
     )
 
 
-async def _affected_locks(git: Git, base: str, side: str) -> dict[str, LockFile]:
-    """The lock files of the manifests in which one side has changed dependencies, by their paths."""
+async def _find_affected_lock_files(git: Git, base: str, side: str) -> dict[str, LockFile]:
+    """Return the lock files, by path, that belong to manifests in which one side has changed dependencies."""
     return {lock.path: lock for lock in (await dependency_changes(git, base, side)).locks}

@@ -1,4 +1,4 @@
-"""A merger's reads and steps on the board."""
+"""Reads the board for a merger, and records the merger's steps in the cluster's log."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from itertools import chain
 from msgspec.structs import replace
 
 from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.policy.merging.check_results import Results
 from cluster.agents.policy.merging.problems import full_text
 from cluster.agents.policy.merging.target import Target
@@ -33,7 +33,7 @@ from swoosh.state import (
     TaskState,
 )
 
-OVERTAKEN = (
+RACE_GUARDS = (
     "task_accepted",
     "task_reopenable",
     "check_passed",
@@ -41,15 +41,15 @@ OVERTAKEN = (
     "target_unchanged",
     "following_unchanged",
 )
-"""Guards that refuse a step because another merger or a person was faster."""
+"""The guards that refuse a step because another merger or a person has acted first."""
 
 
 class NotRecorded(Exception):
-    """The cluster has not accepted a step. The merger tries again later."""
+    """The cluster has not accepted a merger's step. The merger retries later."""
 
 
-class Recorded(Enum):
-    """Whether the log has taken a step that only statechart 6 knows."""
+class RecordOutcome(Enum):
+    """The outcome of a step that needs statechart 6: recorded, overtaken by another step, or not supported."""
 
     YES = auto()
     OVERTAKEN = auto()
@@ -58,7 +58,10 @@ class Recorded(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ConflictReport:
-    """Why a submission no longer fits: its ``source`` for the statechart, and a ``reason`` for the next attempt."""
+    """Describes why a submission conflicts with the target.
+
+    ``source`` identifies the conflict for the statechart, and ``reason`` explains it to the next attempt.
+    """
 
     source: ConflictSource
     reason: str
@@ -66,10 +69,11 @@ class ConflictReport:
 
 
 @dataclass(frozen=True, slots=True)
-class Snapshot:
-    """The board at one moment. ``waiting`` are the accepted tasks that have a commit, longest waiting first.
+class QueueSnapshot:
+    """The board and the merge queue as a merger has read them at one moment.
 
-    ``machine`` is that of the merger which has read it.
+    ``waiting`` contains the accepted tasks whose submission is available, longest waiting first. ``machine`` identifies
+    the machine of that merger.
     """
 
     board: Seen
@@ -84,46 +88,47 @@ class Snapshot:
 
     @property
     def following(self) -> Following:
-        """What the log knows of the user's branch."""
+        """What the log has recorded about the user's branch."""
         return self.queue.following or Following()
 
-    def results(self, target_tree: str) -> Results:
-        """What is known of checks, for a target with this tree."""
+    def check_results(self, target_tree: str) -> Results:
+        """Return the recorded check results, assuming that the target has this tree."""
         checks = chain(self.queue.checks, *(task.checks or () for task in self.waiting.values()))
         return Results(checks, self.rules.check_hash, self.machine, target_tree)
 
 
-class QueueLog:
-    """Takes one merger's steps. A step that returns has been taken, or is no longer needed: read the board again.
+class MergerLog:
+    """Reads the board and proposes steps for one merger.
 
-    Every method may raise ``Unavailable``, and each step ``NotRecorded``.
+    If a method for a step returns, the step was accepted or is no longer needed, and the caller must read the board
+    again. Every method may raise ``Unavailable``, and those for steps may raise ``NotRecorded``.
     """
 
-    def __init__(self, board: MergerBoard, notes: Notes, machine: str) -> None:
+    def __init__(self, board: MergerBoard, notes: MergerReporter, machine: str) -> None:
         self._board, self._notes, self._machine = board, notes, machine
         self._unrecorded: tuple[FinishedCheck, str] | None = None
-        """A check that the cluster has not taken yet, with its idempotency key. It may have run for long."""
-        self._latest: Snapshot | None = None
-        self._explained: dict[tuple[str, str, bool], str] = {}
-        """The last reason that this merger has put on the board, by task, commit and whether that is delivered."""
+        """A finished check that is not in the log yet, with its idempotency key. Running it again could take long."""
+        self._latest: QueueSnapshot | None = None
+        self._recorded_delays: dict[tuple[str, str, bool], str] = {}
+        """The last reason for a delay that this merger has recorded, by task, commit and whether it is at the forge."""
 
     @property
     def shares_checks(self) -> bool:
-        """Whether other mergers' checks are in the log, too."""
+        """Whether the log also contains the checks of other mergers."""
         return self._board.shares_checks
 
-    async def read(self) -> Snapshot:
-        """The board, after a check that could not be recorded earlier has been recorded."""
+    async def read(self) -> QueueSnapshot:
+        """Read the board. If a finished check could not be recorded earlier, record it first."""
         await self._record_check()
         board, queue = await self._board.read_with_queue()
         accepted = [(name, task) for name in board.active if (task := board.tasks[name]).state == TaskState.ACCEPTED]
         accepted = [(name, task) for name, task in accepted if not task.awaited_push]
         waiting = dict(sorted(accepted, key=lambda item: (item[1].since_ms, item[1].number)))
-        self._latest = Snapshot(board, queue, waiting, self._machine)
+        self._latest = QueueSnapshot(board, queue, waiting, self._machine)
         return self._latest
 
-    async def still_holds(self, snapshot: Snapshot, tasks: Sequence[str] = ()) -> bool:
-        """Whether the project takes steps, and its rules, its recorded target and these tasks are unchanged."""
+    async def is_snapshot_current(self, snapshot: QueueSnapshot, tasks: Sequence[str] = ()) -> bool:
+        """Return whether the project accepts steps, and its rules, recorded target and these tasks are unchanged."""
         if await self._board.hold():
             return False
         now = await self.read()
@@ -136,11 +141,11 @@ class QueueLog:
     # --- checks and the target ----------------------------------------------------------------------------------------
 
     async def start_check(self, purpose: CheckPurpose, tasks: Sequence[str], seconds: float) -> None:
-        """Show what is being checked."""
-        _require(await self._board.start_check(purpose, tasks, seconds=seconds))
+        """Record that a check has started, so that the board shows what is being checked."""
+        _raise_unless_recorded(await self._board.start_check(purpose, tasks, seconds=seconds))
 
     async def finish_check(self, check: FinishedCheck) -> None:
-        """Record a check. If that fails, the next ``read`` tries again."""
+        """Record the result of a check. If that fails, the next ``read`` tries again."""
         check = check._replace(failure=head(check.failure, limits.TEXT_CHARS_MAX))
         self._unrecorded = check, self._board.client.new_key(self._board.project, "CHECK_FINISHED")
         await self._record_check()
@@ -156,66 +161,79 @@ class QueueLog:
         outcome = await propose_with_text(step, check.failure)
         if isinstance(outcome, Refused) and (outcome.findings or outcome.code == Code.INPUTS_INVALID):
             self._unrecorded = None  # it would never be accepted
-        _require(outcome)
+        _raise_unless_recorded(outcome)
         self._unrecorded = None
 
-    async def target_moved(self, snapshot: Snapshot, branch: str, commit: str, foreign: Sequence[str] = ()) -> bool:
-        """Record the target's commit. Returns False if somebody else has recorded one since the snapshot."""
+    async def record_target_move(
+        self, snapshot: QueueSnapshot, branch: str, commit: str, foreign: Sequence[str] = ()
+    ) -> bool:
+        """Record the target's commit. Return False if somebody else has recorded one since the snapshot."""
         latest = foreign[-limits.TARGET_COMMITS_KEPT :]
         previous, resets = snapshot.queue.commit, snapshot.queue.resets
         outcome = await self._board.target_moved(branch, commit, previous=previous, resets=resets, foreign=latest)
-        _require(outcome)
+        _raise_unless_recorded(outcome)
         return isinstance(outcome, Accepted)
 
     # --- the user's branch --------------------------------------------------------------------------------------------
 
-    async def follow_base(self, snapshot: Snapshot, branch: str, commit: str) -> bool:
-        """Record the user's newest commit. Returns False if the log has it, or its statechart cannot keep it."""
+    async def record_base_commit(self, snapshot: QueueSnapshot, branch: str, commit: str) -> bool:
+        """Record the newest commit of the user's branch.
+
+        Return False if the log already has it, or if the cluster's statechart is too old to store it.
+        """
         if (snapshot.following.branch, snapshot.following.commit) == (branch, commit):
             return False
-        return _recorded(await self._board.follow_base(snapshot.queue, branch, commit)) is not Recorded.UNSUPPORTED
+        return (
+            _to_record_outcome(await self._board.follow_base(snapshot.queue, branch, commit))
+            is not RecordOutcome.UNSUPPORTED
+        )
 
-    async def locate_work(
-        self, snapshot: Snapshot, *, taken: Sequence[WorkLocation] = (), carried: Sequence[WorkLocation] = ()
+    async def record_work_locations(
+        self, snapshot: QueueSnapshot, *, taken: Sequence[WorkLocation] = (), carried: Sequence[WorkLocation] = ()
     ) -> bool:
-        """Record where work is. Returns False if there is none, or the statechart cannot keep it."""
+        """Record the commits that contain tasks' work after the user has taken it, or a rebuild has copied it.
+
+        Return False if there is nothing to record, or if the cluster's statechart is too old to store it.
+        """
         queue, following, size = snapshot.queue, snapshot.following, limits.LOCATIONS_MAX
         for start in range(0, max(len(taken), len(carried)), size):
             part = slice(start, start + size)
-            recorded = _recorded(await self._board.locate_work(queue, taken=taken[part], carried=carried[part]))
-            if recorded is not Recorded.YES:
-                return recorded is Recorded.OVERTAKEN
+            recorded = _to_record_outcome(
+                await self._board.locate_work(queue, taken=taken[part], carried=carried[part])
+            )
+            if recorded is not RecordOutcome.YES:
+                return recorded is RecordOutcome.OVERTAKEN
             following = replace(following, version=following.version + 1)
             queue = replace(queue, following=following)
         return bool(taken or carried)
 
-    async def target_rebuilt(
-        self, snapshot: Snapshot, old: Target, commit: str, removed: Sequence[str], foreign: Sequence[str]
-    ) -> Recorded:
+    async def record_rebuild(
+        self, snapshot: QueueSnapshot, old: Target, commit: str, removed: Sequence[str], foreign: Sequence[str]
+    ) -> RecordOutcome:
         """Record that ``commit`` replaces the ``old`` target."""
-        kept, replaced = limits.TARGET_COMMITS_KEPT, list(dict.fromkeys([snapshot.queue.commit, old.tip]))
+        limit, replaced = limits.TARGET_COMMITS_KEPT, list(dict.fromkeys([snapshot.queue.commit, old.tip]))
         outcome = await self._board.target_rebuilt(
             snapshot.queue,
             commit,
             base=old.base_tip,
             replaced=replaced,
-            removed=removed[:kept],
-            foreign=foreign[-kept:],
+            removed=removed[:limit],
+            foreign=foreign[-limit:],
         )
-        return _recorded(outcome)
+        return _to_record_outcome(outcome)
 
     # --- tasks --------------------------------------------------------------------------------------------------------
 
-    async def merged(self, name: str, task: BoardTask, commit: str, check: int = 0) -> None:
-        """Report that a task is merged in ``commit``, after the check with this number."""
-        _require(await self._board.merged(name, task.commit, commit, check=check))
+    async def record_merge(self, name: str, task: BoardTask, commit: str, check: int = 0) -> None:
+        """Record that a task is merged in ``commit``, after passing the check with this number."""
+        _raise_unless_recorded(await self._board.merged(name, task.commit, commit, check=check))
 
-    async def failed(self, name: str, task: BoardTask, reason: str, fails_with: str = "") -> None:
-        """Open a task again, at the cost of a try."""
+    async def record_failure(self, name: str, task: BoardTask, reason: str, fails_with: str = "") -> None:
+        """Reopen a task because its submission has failed. This counts as a failed attempt."""
         await self._reopen(name, task, reason, partial(self._board.reopen, failed=True, fails_with=fails_with))
 
-    async def conflicts(self, name: str, task: BoardTask, conflict: ConflictReport) -> None:
-        """Open a task again because its work no longer fits. The statechart decides whether that costs a try."""
+    async def record_conflict(self, name: str, task: BoardTask, conflict: ConflictReport) -> None:
+        """Reopen a task because its submission conflicts. The statechart decides whether the attempt has failed."""
         named = [cleaned for path in conflict.files[: limits.CONFLICTS_KEPT] if (cleaned := head(short_line(path)))]
         step = partial(self._board.reopen, conflict=True, files=named, source=conflict.source)
         await self._reopen(name, task, conflict.reason, step)
@@ -223,46 +241,47 @@ class QueueLog:
     async def _reopen(self, name: str, task: BoardTask, reason: str, step: Callable[..., Awaitable[Outcome]]) -> None:
         reason = head(reason, limits.TEXT_CHARS_MAX)
         outcome = await propose_with_text(partial(step, name, commit=task.commit), reason)
-        if isinstance(outcome, Refused) and outcome.findings:  # in the name of a file
+        if isinstance(outcome, Refused) and outcome.findings:  # the nodes' policy forbids the name of a file
             outcome = await propose_with_text(partial(step, name, commit=task.commit, files=()), reason)
-        _require(outcome)
+        _raise_unless_recorded(outcome)
 
-    async def explain(self) -> None:
-        """Put the warnings on the board, and why each accepted task waits. Mergers that disagree each write only once.
+    async def record_delays(self) -> None:
+        """Record the merger's warnings, and the reason why each accepted task is waiting.
 
-        A task whose submission is in a pull request waits for people at the forge, which is no delay.
+        If mergers disagree about a reason, each records its own only once. A task whose submission is in a pull request
+        waits for people at the forge, which does not count as a delay.
         """
         if (latest := self._latest) is None:
             return
         self._notes.warn_if_blocked()
         await self._notes.warnings.record(latest.queue)
-        explained = {}
+        delays = {}
         for name, task in latest.waiting.items():
             is_at_forge = task.is_delivered and bool(latest.rules.delivery)
-            key, why = (name, task.commit, is_at_forge), None if is_at_forge else self._notes.delay_of(name)
-            explained[key] = _delay_text(why)
-            if explained[key] not in (task.delay, self._explained.get(key)):
-                await self.delayed(name, task, why)
-        self._explained = explained
+            key, reason = (name, task.commit, is_at_forge), None if is_at_forge else self._notes.find_delay(name)
+            delays[key] = _format_delay(reason)
+            if delays[key] not in (task.delay, self._recorded_delays.get(key)):
+                await self.record_delay(name, task, reason)
+        self._recorded_delays = delays
 
-    async def delayed(self, name: str, task: BoardTask, why: MergeWarning | None) -> None:
-        """Put on the board why one task waits, or that nothing is in its way any more."""
-        step = partial(self._board.delay, name, task.commit, cause=why.code if why else None)
-        _require(await propose_with_text(step, _delay_text(why)))
-
-
-def _delay_text(why: MergeWarning | None) -> str:
-    return tail(full_text(why), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX) if why else ""
+    async def record_delay(self, name: str, task: BoardTask, reason: MergeWarning | None) -> None:
+        """Record why one task is waiting. If ``reason`` is None, record that nothing delays it any more."""
+        step = partial(self._board.delay, name, task.commit, cause=reason.code if reason else None)
+        _raise_unless_recorded(await propose_with_text(step, _format_delay(reason)))
 
 
-def _recorded(outcome: Outcome) -> Recorded:
+def _format_delay(reason: MergeWarning | None) -> str:
+    return tail(full_text(reason), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX) if reason else ""
+
+
+def _to_record_outcome(outcome: Outcome) -> RecordOutcome:
     if is_chart_too_old(outcome):
-        return Recorded.UNSUPPORTED
-    _require(outcome)
-    return Recorded.YES if isinstance(outcome, Accepted) else Recorded.OVERTAKEN
+        return RecordOutcome.UNSUPPORTED
+    _raise_unless_recorded(outcome)
+    return RecordOutcome.YES if isinstance(outcome, Accepted) else RecordOutcome.OVERTAKEN
 
 
-def _require(outcome: Outcome) -> None:
-    if not isinstance(outcome, Accepted) and not is_refused_by(outcome, *OVERTAKEN):
-        why = outcome if isinstance(outcome, Refused) else outcome.reason
-        raise NotRecorded(f"nothing is merged now, because the cluster has not accepted a step: {why}")
+def _raise_unless_recorded(outcome: Outcome) -> None:
+    if not isinstance(outcome, Accepted) and not is_refused_by(outcome, *RACE_GUARDS):
+        reason = outcome if isinstance(outcome, Refused) else outcome.reason
+        raise NotRecorded(f"nothing is merged now, because the cluster has not accepted a step: {reason}")

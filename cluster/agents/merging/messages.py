@@ -1,11 +1,11 @@
-"""The messages of merge commits: the task, who did it, who approved it, and the receipt."""
+"""Writes the messages of merge commits, which name the task, its author and its approvers, and hold the receipt."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from cluster.agents.merging.warnings import Warnings
+from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.inert_text import inert
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.submissions.approvals import reviews_of
@@ -26,55 +26,55 @@ from swoosh.client import Board
 from swoosh.state import BoardTask, Check, MergeWarning, TaskRules
 
 
-class Landing(NamedTuple):
-    """A task of a batch that has passed its check, and the tree of its merge commit.
+class BatchItem(NamedTuple):
+    """A task in a batch that has passed its check, with the tree for its merge commit.
 
-    ``carried`` is the commit that has the submission's change on another base, if that is merged in its place.
+    If the submission had to be rebased, ``rebased_commit`` is the copy that is merged in its place.
     """
 
     name: str
     task: BoardTask
     tree: str
-    carried: str | None = None
+    rebased_commit: str | None = None
 
     @property
     def parent(self) -> str:
         """The last parent of the merge commit."""
-        return self.carried or self.task.commit
+        return self.rebased_commit or self.task.commit
 
 
-class Messages:
-    """Writes messages for one merger. The key of the board's client signs the receipts."""
+class MergeMessageWriter:
+    """Writes the messages of one merger's merge commits. The key of the board's client signs their receipts."""
 
-    def __init__(self, board: Board, warnings: Warnings) -> None:
+    def __init__(self, board: Board, warnings: MergerWarnings) -> None:
         self._board, self._warnings = board, warnings
         self._registry = Registry(board.client)
         self.sign = board.client.sign_statement
         self._uncertified: set[str] = set()
 
-    def name_of(self, principal: str) -> str:
+    def principal_name(self, principal: str) -> str:
         """Return the name that the registry had for a principal when the latest message was written."""
         return self._registry.name(principal)
 
-    async def signer(self) -> tuple[Identity, ...]:
-        """This merger's key, and those that vouch for it. Raises Unavailable."""
+    async def read_signer_chain(self) -> tuple[Identity, ...]:
+        """Return the certificate chain of this merger's key. Raise ``Unavailable`` if no node responds."""
         await self._registry.refresh()
         return certificate_chain(self._board.client.principal, self._registry)
 
-    async def message(
-        self, batch: Sequence[Landing], index: int, parent: str, check: Check, rules: TaskRules, unsigned: int = 0
+    async def write_message(
+        self, batch: Sequence[BatchItem], index: int, parent: str, check: Check, rules: TaskRules, unsigned: int = 0
     ) -> str:
-        """The whole message for ``batch[index]``, whose merge commit has ``parent`` as its first parent.
+        """Return the message for the merge commit of ``batch[index]``, whose first parent is ``parent``.
 
-        The tree of the last one in the batch has passed ``check``. It is called for index 0, 1, … in turn. On a rebuilt
+        Call this for index 0, 1, … in order. The tree of the batch's last item has passed ``check``. On a rebuilt
         target, that check may also have covered a number of ``unsigned`` commits, which get no receipt.
 
         Raises:
-            Unavailable: no node answered in time.
+            Unavailable: no node responded in time.
         """
         if index == 0:
             await self._registry.refresh()
-        (name, task, tree, carried), client = batch[index], self._board.client
+        (name, task, tree, rebased_commit), client = batch[index], self._board.client
         checked = batch_check(check, rules, len(batch) + unsigned)
         receipt = receipt_for(
             self._board.project,
@@ -88,32 +88,42 @@ class Messages:
         )
         if new := [each for each in uncertified(receipt) if each not in self._uncertified]:
             self._uncertified.update(new)
-            why = f"no admin has certified the keys of {listed(new)}, so `swoosh audit` will not know them"
+            reason = f"no admin has certified the keys of {listed(new)}, so `swoosh audit` will not know them"
             advice = "For later merges, an admin fixes that with `swoosh identity certify`"
-            self._warnings.event(MergeWarning(Problem.KEYS_UNCERTIFIED, why, advice))
-        text = f"{self._summary(name, task, rules)}\nChecked: {_checked(checked, index + 1)}"
-        if carried:
+            self._warnings.warn_of_event(MergeWarning(Problem.KEYS_UNCERTIFIED, reason, advice))
+        text = f"{self._format_summary(name, task, rules)}\nChecked: {_format_checked_trailer(checked, index + 1)}"
+        if rebased_commit:
             text += f"\nSubmission: {task.commit}"
         text = with_evidence(text, evidence_of(task))
         parents = list(dict.fromkeys([parent, batch[index].parent]))
         return with_receipt(text, receipt, tree, parents, self.sign, submission=task.commit)
 
-    def _summary(self, name: str, task: BoardTask, rules: TaskRules) -> str:
-        """The subject and the trailers. A forge may act on a title only if the user has written it, and merges it."""
-        is_users = not (task.outside or task.added_by or task.part_of or rules.delivery)
-        title, agent = (one_line(each) if is_users else inert(one_line(each)) for each in (task.title, task.agent))
-        did = self._registry.name(task.owner)
-        trailers = [("Task", name), ("Done-by", agent if task.agent == did else f"{agent} ({one_line(did)})")]
-        approvers = [self._registry.name(who) for who in reviews_of(task)]
+    def _format_summary(self, name: str, task: BoardTask, rules: TaskRules) -> str:
+        """Return the subject and the trailers of a merge commit.
+
+        A forge acts on mentions and keywords in a commit. So they are disarmed in the title, unless the user has
+        written it and merges the work themselves.
+        """
+        is_written_by_user = not (task.outside or task.added_by or task.part_of or rules.delivery)
+        title, agent = (
+            one_line(each) if is_written_by_user else inert(one_line(each)) for each in (task.title, task.agent)
+        )
+        owner_name = self._registry.name(task.owner)
+        trailers = [
+            ("Task", name),
+            ("Done-by", agent if task.agent == owner_name else f"{agent} ({one_line(owner_name)})"),
+        ]
+        approvers = [self._registry.name(principal) for principal in reviews_of(task)]
         trailers += [("Approved-by", one_line(each)) for each in approvers]
         if issue := own_issue(task) if rules.delivery else ISSUE.fullmatch(task.source):
-            trailers.append(("Closes", f"{issue['repository']}#{issue['number']}"))  # forges do so when they see it
+            # the forge then closes the issue
+            trailers.append(("Closes", f"{issue['repository']}#{issue['number']}"))
         lines = "\n".join(f"{key}: {value}" for key, value in trailers)
         return f"Merge task {name}: {title}\n\n{lines}"
 
 
-def _checked(check: BatchCheck, position: int) -> str:
-    """The value of the trailer ``Checked``."""
+def _format_checked_trailer(check: BatchCheck, position: int) -> str:
+    """Return the value of the trailer ``Checked``."""
     if not check.command:
         return "no, the project has no check"
     return command_line(check.command) + (f" (in a batch, {position} of {check.size})" if check.size > 1 else "")

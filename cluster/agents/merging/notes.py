@@ -1,63 +1,67 @@
-"""What a merger tells the user: why tasks wait, warnings, and news. Nothing is printed twice in a row."""
+"""Tells the user why tasks are waiting, and prints a merger's warnings and events without repeating them."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.agents.merging.warnings import Warnings
+from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.merging.problems import Problem, full_text
 from swoosh.state import MergeWarning
 
-BLOCKING = (Problem.TARGET_CHECKED_OUT, Problem.TARGET_DIVERGED, Problem.REPOSITORY_ERROR)
-"""The delays that matter also while no task waits, since the user's commits do not reach the target either."""
+BLOCKING_PROBLEMS = (Problem.TARGET_CHECKED_OUT, Problem.TARGET_DIVERGED, Problem.REPOSITORY_ERROR)
+"""These problems matter even while no task is waiting, since they also keep the user's commits from the target."""
 
 
-class Notes:
-    """The reasons to wait that a merger has found in its present pass, and its ``warnings``, which outlast a pass.
+class MergerReporter:
+    """Collects and prints the reasons for delays that a merger finds in its current pass.
 
-    ``say`` only prints. Use it for what the log already has.
+    Unlike delays, its ``warnings`` last beyond a pass. ``notify`` only prints a message, so use it for events that the
+    log already has.
     """
 
-    def __init__(self, warnings: Warnings, say: Callable[[str], None], *, tells_news: bool = True) -> None:
-        self.warnings, self.say, self._tells_news = warnings, say, tells_news
+    def __init__(self, warnings: MergerWarnings, notify: Callable[[str], None], *, reports_events: bool = True) -> None:
+        self.warnings, self.notify, self._reports_events = warnings, notify, reports_events
         self._delays: dict[str, MergeWarning] = {}
-        self._said: dict[str, MergeWarning] = {}
-        """Both are by ``MergeWarning.task``."""
+        self._printed: dict[str, MergeWarning] = {}
+        """``_delays`` and ``_printed`` are both keyed by ``MergeWarning.task``."""
 
     def begin_pass(self) -> None:
-        """Forget the reasons of the last pass. Those that still hold will be found again."""
+        """Forget the delays of the last pass. Those that still apply will be found again."""
         self._delays = {}
 
-    def delay(self, why: MergeWarning, *, quietly: bool = False) -> None:
-        """Note why a task waits, or all tasks if it names none. ``quietly`` is for a reason that was printed before."""
-        self._delays[why.task] = why
-        if not quietly and self._said.get(why.task) != why:
-            self._said[why.task] = why
-            self.say(full_text(why))
+    def add_delay(self, reason: MergeWarning, *, quietly: bool = False) -> None:
+        """Store and print why a task is waiting, or why all tasks are if ``reason`` names none.
 
-    def delay_of(self, task: str) -> MergeWarning | None:
-        """Why a task waits, if anything is in its way."""
-        return self._delays.get(task) or self.delay_of_all
+        Use ``quietly`` for a reason that has already been printed.
+        """
+        self._delays[reason.task] = reason
+        if not quietly and self._printed.get(reason.task) != reason:
+            self._printed[reason.task] = reason
+            self.notify(full_text(reason))
+
+    def find_delay(self, task: str) -> MergeWarning | None:
+        """Return why a task is waiting, or None if nothing delays it."""
+        return self._delays.get(task) or self.global_delay
 
     @property
-    def delay_of_all(self) -> MergeWarning | None:
-        """Why nothing can be merged, if that is so."""
+    def global_delay(self) -> MergeWarning | None:
+        """The reason why no task at all can be merged, if there is one."""
         return self._delays.get("")
 
     def warn_if_blocked(self) -> None:
-        """Make a warning of what has blocked this pass, and clear those of earlier passes."""
-        found = {each.code: each for each in self._delays.values()}
-        for code in BLOCKING:
-            if code in found:
-                self.warnings.warn(found[code], quietly=True)
+        """Raise a warning for each problem that has blocked this pass, and clear those of earlier passes."""
+        by_code = {each.code: each for each in self._delays.values()}
+        for code in BLOCKING_PROBLEMS:
+            if code in by_code:
+                self.warnings.warn(by_code[code], quietly=True)
             else:
                 self.warnings.clear(code)
 
-    def news(self, text: str) -> None:
-        """Tell of something that the board shows too, unless the user is shown the board's changes anyway."""
-        if self._tells_news:
-            self.say(text)
+    def report_event(self, text: str) -> None:
+        """Print an event that the board also shows, unless the user already sees the board's changes."""
+        if self._reports_events:
+            self.notify(text)
 
-    def all_done(self) -> None:
-        """Nothing waits any more, so a reason that comes back later is said again."""
-        self._said = dict(self._delays)
+    def forget_printed_delays(self) -> None:
+        """Forget which delays were printed, so that one that comes back is printed again. Call this when idle."""
+        self._printed = dict(self._delays)

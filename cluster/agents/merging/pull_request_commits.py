@@ -1,4 +1,4 @@
-"""``PullRequestCommits`` with real git: the commits of pull requests in the user's name, and their receipts."""
+"""Uses git to write the commits of pull requests in the user's name, and to store their receipts."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ from cluster.runtime.together import end_all
 from swoosh.state import TaskRules
 
 SIGNING_SECONDS = 60.0
-"""A signing program that takes longer is waiting for a person."""
+"""If a signing program takes longer, it is assumed to be waiting for a person."""
 _AUTHOR = {"GIT_AUTHOR_NAME": "%an", "GIT_AUTHOR_EMAIL": "%ae", "GIT_AUTHOR_DATE": "%aI"}
 
 
-class GitPullCommits:
-    """Implements ``PullRequestCommits``, where the methods are described."""
+class GitPullRequestCommits:
+    """Implements ``PullRequestCommits`` with git. That protocol describes the methods."""
 
     def __init__(self, workspaces: Workspaces) -> None:
         self._workspaces, self._home = workspaces, workspaces.home
@@ -38,33 +38,33 @@ class GitPullCommits:
         self._git, self._receipts = self._branches.git, ReceiptStore(self._home.git_folder)
 
     async def signing_settings(self) -> SigningSettings:
-        """See ``PullRequestCommits.signing_settings``."""
-        asked, own = [
+        """Read the git settings ``swoosh.sign`` and ``commit.gpgSign``."""
+        swoosh_sign, gpg_sign = [
             (await self._git.run_test("config", "--type=bool", "--get", name))[1]
             for name in ("swoosh.sign", "commit.gpgSign")
         ]
-        return SigningSettings(asked == "true" if asked else None, own == "true")
+        return SigningSettings(swoosh_sign == "true" if swoosh_sign else None, gpg_sign == "true")
 
     async def choose_accepted_message(
         self, task: str, base: str, rules: TaskRules, messages: Sequence[str]
     ) -> str | None:
-        """See ``PullRequestCommits.choose_accepted_message``."""
-        identity = (await self._user(sign=False)).identity
+        """Return the first of these messages that the git hooks of ``base`` accept, or None if they accept none."""
+        identity = (await self._open_commit_writer(sign=False)).identity
         try:
-            found = await accepted_messages(
+            accepted = await accepted_messages(
                 self._workspaces, rules, base, task_branch(task), identity, [(task, messages)]
             )
         except HookRefused:
             return None
-        return found[0]
+        return accepted[0]
 
     async def write(self, tree: str, parent: str, message: str, *, sign: bool, author_of: str | None = None) -> str:
-        """See ``PullRequestCommits.write``."""
-        user, clock = await self._user(sign=sign), self._workspaces.clock
+        """Write a commit as the user, without moving a branch. See ``PullRequestCommits.write``."""
+        user, clock = await self._open_commit_writer(sign=sign), self._workspaces.clock
         if author_of:
             layout = "--format=" + "".join(f"{each}%x00" for each in _AUTHOR.values())
-            words = ("rev-list", "--no-walk", "--no-commit-header", "--encoding=UTF-8", layout, author_of)
-            author = dict(zip(_AUTHOR, await self._git.read_entries(*words), strict=True))
+            arguments = ("rev-list", "--no-walk", "--no-commit-header", "--encoding=UTF-8", layout, author_of)
+            author = dict(zip(_AUTHOR, await self._git.read_entries(*arguments), strict=True))
             user = replace(
                 user, git=user.git.with_variables(**{name: value for name, value in author.items() if value})
             )
@@ -78,8 +78,11 @@ class GitPullCommits:
         finally:
             await end_all([writing])
 
-    async def _user(self, *, sign: bool) -> UserCommitWriter:
-        """A helper on a server may have no user. It then commits in the merger's name."""
+    async def _open_commit_writer(self, *, sign: bool) -> UserCommitWriter:
+        """Return a writer of commits in the user's name.
+
+        If git knows no user, as for a helper on a server, the writer commits in the merger's name.
+        """
         try:
             return await UserCommitWriter.from_checkout(self._home.top, sign=sign)
         except GitError as error:
@@ -90,28 +93,32 @@ class GitPullCommits:
         return UserCommitWriter(Git(self._home.top, variables=variables), identity, signs=False)
 
     async def keep_submission(self, task: str, commit: str) -> None:
-        """See ``PullRequestCommits.keep_submission``."""
+        """Push a submission to a separate ref, so that other machines can fetch it after the task's branch moves."""
         await self._branches.keep_submission(task, commit)
 
     async def store_receipt(self, merge: str, changes: Sequence[Change], sign: Sign) -> None:
-        """See ``PullRequestCommits.store_receipt``."""
+        """Store and share a signed statement that the receipt of ``merge`` also covers these changes."""
         (commit,) = (await read_commits(self._git, [merge])).values()
-        await self._store(commit, changes, parse_receipt(commit).receipt.identities, sign)
+        await self._sign_and_store_receipt(commit, changes, parse_receipt(commit).receipt.identities, sign)
 
     async def extend_receipt(
         self, task: str, submission: str, change: Change, signer: tuple[Identity, ...], sign: Sign
     ) -> None:
-        """See ``PullRequestCommits.extend_receipt``."""
+        """Store and share a signed statement that a submission's receipt also covers one more change."""
         with suppress(GitError):
             await self._receipts.fetch(self._home.remote)
         for stored in await self._receipts.read():
             merge = verify(stored.content.merge, {})[0] if stored.name.task == task else None
             if merge and merge.submission == submission:
-                await self._store(stored.content.merge, [change], signer, sign)
+                await self._sign_and_store_receipt(stored.content.merge, [change], signer, sign)
                 return
 
-    async def _store(self, merge: Commit, changes: Sequence[Change], signer: tuple[Identity, ...], sign: Sign) -> None:
-        found = await compute_fingerprints(self._git, [(each.before, each.after) for each in changes if each.before])
-        await self._receipts.add([signed_receipt(merge, found, signer, sign)])
+    async def _sign_and_store_receipt(
+        self, merge: Commit, changes: Sequence[Change], signer: tuple[Identity, ...], sign: Sign
+    ) -> None:
+        fingerprints = await compute_fingerprints(
+            self._git, [(each.before, each.after) for each in changes if each.before]
+        )
+        await self._receipts.add([signed_receipt(merge, fingerprints, signer, sign)])
         with suppress(GitError):  # a remote may accept only branches; the next push includes this receipt
             await self._receipts.push(self._home.remote)

@@ -1,4 +1,4 @@
-"""Carries a change over to another base, so that it comes without the commits on which it was made."""
+"""Rebases a submission's change onto another base, leaving out the commits on which it was made."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import re
 from typing import NamedTuple
 
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.log import Snapshot
+from cluster.agents.merging.log import QueueSnapshot
 from cluster.agents.policy.commits.model import Change, Commit
 from cluster.agents.policy.merging.target import Target, began_on
 from swoosh.state import BoardTask
@@ -15,19 +15,19 @@ _TRAILER = "Swoosh-Carried-From"
 _LAST_TRAILER = re.compile(r"\n\n(?:[\w-]+: .*\n?)+\Z")
 
 
-class Entangled(NamedTuple):
-    """A submission contains a ``commit`` that the target has lost, and its own change cannot be told from that."""
+class InseparableChange(NamedTuple):
+    """A submission contains a ``commit`` that the target has lost, and its own change cannot be separated from it."""
 
     commit: str
 
 
-async def own_change(
-    repository: MergeRepository, snapshot: Snapshot, target: Target, task: BoardTask
-) -> Change | Entangled | None:
-    """What to apply in place of merging a submission. None if merging it brings in nothing else.
+async def find_own_change(
+    repository: MergeRepository, snapshot: QueueSnapshot, target: Target, task: BoardTask
+) -> Change | InseparableChange | None:
+    """Return the change to apply instead of merging a submission that builds on commits which the target has lost.
 
-    An agent can name any base. It is believed only if the target has had it, since the reviewer has not seen the
-    difference to any other commit.
+    Return None if a plain merge brings in only the submission's own work. An agent can name any base, but the base is
+    trusted only if it was once on the target, since the reviewer has seen no diff against any other commit.
     """
     following, base = snapshot.following, task.base or began_on(task)
     tips, lost = [target.tip, *filter(None, [target.base_tip])], list[str]()
@@ -38,18 +38,21 @@ async def own_change(
             each for each in await repository.find_merge_bases_outside(task.commit, others, tips) if each != task.commit
         ]
         if lost and (lost[1:] or await repository.find_merge_bases_outside(lost[0], lost, replaced)):
-            return Entangled(lost[0])
+            return InseparableChange(lost[0])
     if following.removed:
         commits = await repository.history(task.commit, without=[*tips, *lost], first_parent=False)
         if any(each.parents[1:] for each in commits):
             for each in commits:
                 if each.id in following.removed:
-                    return Entangled(each.id)
+                    return InseparableChange(each.id)
     return Change(lost[0], task.commit) if lost else None
 
 
-async def carried_commit(repository: MergeRepository, original: Commit, tree: str, parent: str) -> str:
-    """A commit with the author and message of ``original``. Its trailer makes it differ from every earlier copy."""
+async def write_rebased_commit(repository: MergeRepository, original: Commit, tree: str, parent: str) -> str:
+    """Write a commit with the author and message of ``original``, and return it.
+
+    A trailer names the original, which makes the commit differ from every earlier copy.
+    """
     message = re.sub(rf"(?m)^{_TRAILER}: .*\n?", "", original.message).rstrip()
     separator = "\n" if _LAST_TRAILER.search(message) else "\n\n"
     return await repository.copy_commit(original.id, tree, parent, f"{message}{separator}{_TRAILER}: {original.id}\n")

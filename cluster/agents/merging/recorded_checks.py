@@ -6,45 +6,47 @@ from collections.abc import Sequence
 
 from cluster.agents.checks.result import CheckResult, CheckStatus
 from cluster.agents.merging.interfaces import MergeRepository, TrialMerge
-from cluster.agents.merging.log import QueueLog, Snapshot
-from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.log import MergerLog, QueueSnapshot
+from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.policy.merging.problems import Problem, files_rewritten
 from cluster.agents.policy.text import listed
 from cluster.runtime.clock import Clock
 from swoosh.client.tasks import FinishedCheck
 from swoosh.state import CheckOutcome, CheckPurpose
 
-AGAIN_SECONDS = 600.0
-"""How soon a failed check that holds up the queue is run again. The cause may lie outside the repository."""
+RETEST_SECONDS = 600.0
+"""How soon a failed check that blocks the queue is run again, since its cause may be outside the repository."""
 _OUTCOMES = {CheckStatus.PASSED: CheckOutcome.PASSED, CheckStatus.SETUP_FAILED: CheckOutcome.SETUP_FAILED}
-_TASKS_NAMED = 5
+_TASKS_NAMED_MAX = 5
 
 
-class RecordedChecks:
-    """The checks of one merger. Each may take ``seconds``."""
+class CheckRecorder:
+    """Runs one merger's checks, and records them in the log. Each check may take at most ``seconds``."""
 
-    def __init__(self, repository: MergeRepository, log: QueueLog, notes: Notes, clock: Clock, seconds: float) -> None:
+    def __init__(
+        self, repository: MergeRepository, log: MergerLog, notes: MergerReporter, clock: Clock, seconds: float
+    ) -> None:
         self._repository, self._log, self._notes, self._clock, self._seconds = repository, log, notes, clock, seconds
 
     async def run(
         self,
-        snapshot: Snapshot,
+        snapshot: QueueSnapshot,
         purpose: CheckPurpose,
         merged: TrialMerge,
         tasks: Sequence[str] = (),
         *,
         retest: bool = False,
     ) -> CheckResult:
-        """Check a commit into which these tasks were merged.
+        """Run and record the check on a commit into which these tasks were merged.
 
-        At its start, the board gets the present reasons why tasks wait: with an outdated one, it would seem during a
-        long check that only a person can help. A ``retest`` of files that are known to fail leaves them as they are.
-        Nothing is recorded if no workspace can be made, since that is tried again every few seconds.
+        When the check starts, the current reasons for delays are recorded. Otherwise an outdated reason could suggest
+        during a long check that a person must act. A ``retest`` of files that are known to fail leaves the reasons as
+        they are. Nothing is recorded if no workspace can be created, since that is retried every few seconds.
         """
 
         async def announce() -> None:
             if not retest:
-                await self._log.explain()
+                await self._log.record_delays()
             await self._log.start_check(purpose, tasks, self._seconds)
 
         rules, result, began = snapshot.rules, CheckResult(), self._clock.monotonic()
@@ -59,17 +61,18 @@ class RecordedChecks:
             setup=rules.setup or "",
             submissions={name: snapshot.waiting[name].commit for name in counted},
             duration_ms=round((self._clock.monotonic() - began) * 1000),
-            output=result.output if rules.check or not result.passed else "",  # else it would count as checked
+            # with an output, a run of the setup alone would count as a check
+            output=result.output if rules.check or not result.passed else "",
             failure=result.text,
             machine=snapshot.machine,
         )
         await self._log.finish_check(check)
         if result.rewritten:
             self._notes.warnings.warn(files_rewritten(result.rewritten), about=result.rewritten)
-            await self._notes.warnings.record(snapshot.queue)  # nobody must see the merge without it
+            await self._notes.warnings.record(snapshot.queue)  # record the warning before anybody can see the merge
         elif result.passed:
             self._notes.warnings.clear(Problem.FILES_REWRITTEN)
-        if result.passed and snapshot.results(merged.tree).failures(merged.tree):
-            blameless = f", so {listed(tasks, _TASKS_NAMED)} is not to blame" if len(tasks) == 1 else ""
-            self._notes.say(f"the check is flaky: it failed and then passed on the same files{blameless}")
+        if result.passed and snapshot.check_results(merged.tree).failures(merged.tree):
+            blameless = f", so {listed(tasks, _TASKS_NAMED_MAX)} is not to blame" if len(tasks) == 1 else ""
+            self._notes.notify(f"the check is flaky: it failed and then passed on the same files{blameless}")
         return result

@@ -1,6 +1,6 @@
-"""A merger's repository with real git. ``MergeRepository`` describes the methods.
+"""Implements ``MergeRepository`` with git. That protocol describes the methods in detail.
 
-A merger calls most of them for each task, so each starts as few git processes as it can.
+A merger calls most methods for each task, so each starts as few git processes as possible.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.history import read_commits, read_edits, read_history
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
-from cluster.agents.merging.pull_request_commits import GitPullCommits
-from cluster.agents.merging.trial_merges import TrialMerges
+from cluster.agents.merging.pull_request_commits import GitPullRequestCommits
+from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.policy.commits.model import Change, Commit, FileEdit
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.store import ReceiptStore
@@ -33,16 +33,16 @@ from swoosh.state import TaskRules
 
 
 class GitMergeRepository:
-    """Implements ``MergeRepository``. ``sandbox`` says what the setup command and the check can reach."""
+    """Implements ``MergeRepository`` with git. ``sandbox`` confines the setup command and the check."""
 
     def __init__(self, home: Home, clock: Clock, sandbox: SandboxMode = SandboxMode.OFF) -> None:
         self._home, self._workspaces = home, Workspaces(home, clock, sandbox)
-        self._branches, self.trial_merges = Branches(home.git_folder, home.remote), TrialMerges(self._workspaces)
-        self._git, self.pull_commits = self._branches.git, GitPullCommits(self._workspaces)
+        self._branches, self.trial_merges = Branches(home.git_folder, home.remote), TrialMerger(self._workspaces)
+        self._git, self.pull_commits = self._branches.git, GitPullRequestCommits(self._workspaces)
         self._last_tree = ("", "")
-        """The commit whose tree was last asked for, and that tree. Each pass asks for that of the target."""
-        self._former: tuple[object, frozenset[str]] = (None, frozenset())
-        """The version of a reflog, and the former commits that it has."""
+        """The commit whose tree was last looked up, and that tree. Each pass looks up the tree of the target."""
+        self._former_commits_cache: tuple[object, frozenset[str]] = (None, frozenset())
+        """The version of a branch's reflog, and the former commits that were found in it."""
 
     @property
     def location(self) -> str:
@@ -56,12 +56,12 @@ class GitMergeRepository:
 
     @property
     def machine(self) -> str:
-        """A short hash of the host's name and the git folder."""
+        """A short hash of the host name and the git folder, which identifies where checks run."""
         return digest_hex("folder", os.fsencode(f"{platform.node()}:{self._home.git_folder}"))[:8]
 
     @asynccontextmanager
     async def reserve(self) -> AsyncIterator[bool]:
-        """See ``MergeRepository.reserve``."""
+        """Lock out the other mergers of this machine, and clean up after earlier ones. Yield False if it is locked."""
         self._home.cache_folder.mkdir(parents=True, exist_ok=True)
         with (self._home.cache_folder / "merge.lock").open("a") as file:
             try:
@@ -69,102 +69,102 @@ class GitMergeRepository:
             except BlockingIOError:
                 yield False
                 return
-            for left in self._home.cache_folder.glob("merge-*/"):  # up to version 0.6, mergers used worktrees
-                await self._git.succeeds("worktree", "remove", "--force", "--force", str(left))
+            for worktree in self._home.cache_folder.glob("merge-*/"):  # up to version 0.6, mergers used worktrees
+                await self._git.succeeds("worktree", "remove", "--force", "--force", str(worktree))
             await self._workspaces.remove_abandoned()
             store_sandbox_mode(self._home, self._workspaces.sandbox)
             async with self.trial_merges:
                 yield True
 
     async def tips(self, *branches: str) -> Mapping[str, str]:
-        """See ``MergeRepository.tips``."""
+        """Return the newest commit of each of these branches that exists. Commits of a remote are fetched."""
         return await self._branches.tips(*branches)
 
     async def default_branch(self) -> str:
-        """See ``MergeRepository.default_branch``."""
+        """Return the checked-out branch, or the remote's default branch. Return an empty string if there is none."""
         return await self._branches.default_branch()
 
     async def find_checkout(self, branch: str) -> str:
-        """See ``MergeRepository.find_checkout``."""
+        """Return the folder in which a branch is checked out, or an empty string if there is none."""
         return await self._branches.find_checkout(branch)
 
     async def move(self, branch: str, commit: str, old: str) -> bool:
-        """See ``MergeRepository.move``."""
+        """Point a branch to ``commit``, unless it is checked out or no longer at ``old``. Return whether it moved."""
         return await self._branches.move(branch, commit, old)
 
     async def pin_target(self, commit: str) -> None:
-        """See ``MergeRepository.pin_target``."""
+        """Keep the target's recorded commit from being pruned, even if somebody moves the branch."""
         await self._git("update-ref", "--create-reflog", "-m", "swoosh", RECORDED_TARGET_REF, commit)
 
     async def delete_merged_branches(self, tasks: Sequence[str], tip: str) -> None:
-        """See ``MergeRepository.delete_merged_branches``."""
+        """Delete the branches of these tasks that ``tip`` contains. Ignore errors."""
         await self._branches.delete_merged(tasks, tip)
 
     async def former_commits(self, branch: str) -> set[str]:
-        """See ``MergeRepository.former_commits``. The answer changes only with the branch's reflog."""
+        """Return the commits that a branch has lost. The result is cached until the branch's reflog changes."""
         if self.is_remote:
             return set()
         ref, version = f"refs/heads/{branch}", None
         with suppress(OSError):  # the repository keeps no reflog, or none in this form
-            about = (self._home.git_folder / "logs" / ref).stat()
-            version = branch, about.st_size, about.st_mtime_ns
-        if version is None or version != self._former[0]:
+            status = (self._home.git_folder / "logs" / ref).stat()
+            version = branch, status.st_size, status.st_mtime_ns
+        if version is None or version != self._former_commits_cache[0]:
             tips = await self._git("rev-list", "--walk-reflogs", "--ignore-missing", ref, "--")
             lost = tips and await self._git("rev-list", "--ignore-missing", "--stdin", send=f"{tips}\n^{ref}\n")
-            self._former = version, frozenset(lost.split())
-        return set(self._former[1])
+            self._former_commits_cache = version, frozenset(lost.split())
+        return set(self._former_commits_cache[1])
 
     async def list_refs_containing(self, commits: Sequence[str]) -> list[str]:
-        """See ``MergeRepository.list_refs_containing``."""
+        """Return SWOOSH's refs, and its branches on the remote, that contain one of these commits."""
         return [
             *await list_refs_containing(self._branches, commits),
             *await list_remote_branches_containing(self._branches, commits),
         ]
 
     async def fetch_if_missing(self, commit: str, branch: str = "") -> bool:
-        """See ``MergeRepository.fetch_if_missing``."""
+        """Fetch a commit, or the ``branch`` that it is on, unless the repository has it. Return whether it now does."""
         if branch and self.is_remote and not await self._branches.has_commit(commit):
             await self._branches.tip(branch)
         return await self._branches.fetch_if_missing(commit)
 
     async def contains(self, tip: str, commit: str) -> bool:
-        """See ``MergeRepository.contains``."""
+        """Return whether ``commit`` is ``tip`` or one of its ancestors."""
         return await self._branches.contains(tip, commit)
 
     async def find_missing_from(self, tip: str, commits: Collection[str]) -> set[str]:
-        """See ``MergeRepository.find_missing_from``."""
+        """Return the given commits that are in this repository, but that ``tip`` does not contain."""
         if not commits:
             return set()
-        asked = "".join(f"{each}\n" for each in (*commits, f"^{tip}"))
-        return set((await self._git("rev-list", "--ignore-missing", "--stdin", send=asked)).split()) & set(commits)
+        revisions = "".join(f"{each}\n" for each in (*commits, f"^{tip}"))
+        return set((await self._git("rev-list", "--ignore-missing", "--stdin", send=revisions)).split()) & set(commits)
 
     async def find_merge_bases_outside(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
-        """See ``MergeRepository.find_merge_bases_outside``."""
+        """Return the newest ancestors that ``commit`` shares with ``others``, except those that ``tips`` contain."""
         return await self._branches.find_merge_bases_outside(commit, others, tips)
 
     async def read_commits(self, names: Sequence[str]) -> list[Commit]:
-        """See ``MergeRepository.read_commits``."""
+        """Read these commits, and skip any that this repository lacks."""
         return await read_commits(self._git, names)
 
     async def read_edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
-        """See ``MergeRepository.read_edits``."""
+        """Return the edits that each change makes to files. A renamed file counts as deleted and added."""
         return await read_edits(self._git, changes)
 
     async def compute_change_id(self, change: Change) -> str:
-        """See ``MergeRepository.compute_change_id``."""
-        return await compute_change_id(self._git, await self._before(change), change.after)
+        """Return the id of a change, which stays the same if the change is applied to another base."""
+        return await compute_change_id(self._git, await self._commit_before(change), change.after)
 
-    async def _before(self, change: Change) -> str:
+    async def _commit_before(self, change: Change) -> str:
         return change.before or await self.commit(await self._git("mktree"), [], "No files\n")
 
     async def tree(self, commit: str) -> str:
-        """See ``MergeRepository.tree``."""
+        """Return the id of a commit's tree."""
         if commit != self._last_tree[0] or not is_commit(commit):
             self._last_tree = commit, await self._git("rev-parse", "--verify", f"{commit}^{{tree}}")
         return self._last_tree[1]
 
     async def changed_files(self, one: str, other: str) -> Sequence[str]:
-        """See ``MergeRepository.changed_files``."""
+        """Return the files that differ between two commits. A renamed file is listed under both names."""
         return await self._git.read_entries("diff-tree", "-r", "-z", "--name-only", "--no-renames", one, other)
 
     async def history(
@@ -176,38 +176,44 @@ class GitMergeRepository:
         paths: Sequence[str] = (),
         most: int = 0,
     ) -> list[Commit]:
-        """See ``MergeRepository.history``."""
+        """Return ``tip`` and its ancestors, oldest first. ``MergeRepository.history`` describes the arguments."""
         return await read_history(self._git, tip, without, first_parent=first_parent, paths=paths, most=most)
 
     async def merge(self, onto: str, commit: str, rules: TaskRules) -> TrialMerge | MergeConflict:
-        """See ``MergeRepository.merge``."""
+        """Merge ``commit`` into ``onto`` without moving a branch."""
         return await self.trial_merges.merge(onto, commit, rules)
 
     async def apply(
         self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True
     ) -> TrialMerge | MergeConflict:
-        """See ``MergeRepository.apply``."""
+        """Apply a change to ``onto``, like a cherry-pick, without moving a branch."""
         return await self.trial_merges.apply(
-            onto, await self._before(change), change.after, rules, runs_tools=runs_tools
+            onto, await self._commit_before(change), change.after, rules, runs_tools=runs_tools
         )
 
     async def copy_commit(self, original: str, tree: str, parent: str, message: str) -> str:
-        """See ``MergeRepository.copy_commit``."""
-        words = ("rev-list", "--no-walk", "--no-commit-header", "--encoding=UTF-8", "--format=%an%x00%ae%x00%aI%x00")
-        name, email, date = await self._git.read_entries(*words, original)
+        """Write a commit with the same author as ``original``, without moving a branch."""
+        arguments = (
+            "rev-list",
+            "--no-walk",
+            "--no-commit-header",
+            "--encoding=UTF-8",
+            "--format=%an%x00%ae%x00%aI%x00",
+        )
+        name, email, date = await self._git.read_entries(*arguments, original)
         variables = author_variables(MERGER_NAME, **{"i18n.commitEncoding": "UTF-8"}) | {"GIT_AUTHOR_DATE": date}
         for role in ("AUTHOR", "COMMITTER"):
             variables |= {f"GIT_{role}_NAME": name or "unknown", f"GIT_{role}_EMAIL": email}
         return await self._git("commit-tree", "--no-gpg-sign", "-p", parent, tree, send=message, **variables)
 
     async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:
-        """See ``MergeRepository.commit``."""
-        words = [word for parent in dict.fromkeys(parents) for word in ("-p", parent)]
+        """Write a commit in the merger's name with exactly this message, without moving a branch."""
+        arguments = [word for parent in dict.fromkeys(parents) for word in ("-p", parent)]
         variables = author_variables(MERGER_NAME, **{"i18n.commitEncoding": "UTF-8"})
-        return await self._git("commit-tree", "--no-gpg-sign", *words, tree, send=message, **variables)
+        return await self._git("commit-tree", "--no-gpg-sign", *arguments, tree, send=message, **variables)
 
     async def store_receipts(self, merges: Sequence[str], sign: Sign) -> None:
-        """See ``MergeRepository.store_receipts``."""
+        """Store the receipts of these merges, and push them to the shared remote if there is one."""
         store = ReceiptStore(self._home.git_folder)
         await store.add_merges(merges, sign)
         if self.is_remote:
@@ -215,5 +221,5 @@ class GitMergeRepository:
                 await store.push(self._home.remote)
 
     async def check(self, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None) -> CheckResult:
-        """See ``MergeRepository.check``."""
+        """Run the setup command and the check in a new workspace with the files of ``commit``."""
         return await run_check(self._workspaces, commit, rules, seconds, on_start)

@@ -1,8 +1,9 @@
-"""Makes trial merges: commits on no branch that show what the target would be with a submission.
+"""Makes trial merges: commits on no branch that show what the target would look like with a submission.
 
-Most merges need no checkout, and take two git processes. A workspace is used only where the repository names a merge
-driver for a file that both sides have changed, where a submodule conflicts, and with git before 2.38. No setup command
-and no check ever runs in that workspace. A conflict that is only in lock files is left to lock_conflicts.py.
+Most merges need no checkout, and take two git processes. A workspace is used only if the repository names a merge
+driver for a file that both sides have changed, if a submodule conflicts, or if git is older than 2.38. Neither the
+setup command nor the check ever runs in that workspace. lock_conflicts.py resolves conflicts that are only in lock
+files.
 """
 
 from __future__ import annotations
@@ -26,7 +27,12 @@ from cluster.agents.git.merge import (
     stage_files,
 )
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
-from cluster.agents.merging.lock_conflicts import LOCK_MODE, are_lock_files, choose_sides, regenerate
+from cluster.agents.merging.lock_conflicts import (
+    LOCK_MODE,
+    are_lock_files,
+    prepare_lock_conflicts,
+    regenerate_lock_files,
+)
 from cluster.agents.policy.changelogs.merge import is_changelog
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.snapshot import GITLINK
@@ -34,7 +40,7 @@ from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
 
 _MESSAGE = "Trial merge"
-_UNRELATED = "refusing to merge unrelated histories"
+_UNRELATED_HISTORIES = "refusing to merge unrelated histories"
 _SETTINGS = {
     "core.attributesFile": os.devnull,  # the user's attributes for all repositories
     "core.hooksPath": os.devnull,
@@ -42,12 +48,12 @@ _SETTINGS = {
     "core.splitIndex": "false",
     "index.sparse": "false",
 }
-_PROGRAMS = re.compile(r"merge\..*\.driver|filter\.(?!lfs\.).*")
-"""Settings that name a program, which may be a script that an agent has written."""
+_PROGRAM_SETTINGS = re.compile(r"merge\..*\.driver|filter\.(?!lfs\.).*")
+"""Matches the git settings that name a program, which may be a script that an agent has written."""
 
 
-class TrialMerges:
-    """Merges in one repository. If that has taken a workspace, it is deleted at the end of ``async with``."""
+class TrialMerger:
+    """Makes trial merges in one repository. Any workspace that it needs is deleted at the end of ``async with``."""
 
     def __init__(self, workspaces: Workspaces) -> None:
         self._workspaces, self._git_folder = workspaces, workspaces.home.git_folder
@@ -58,22 +64,25 @@ class TrialMerges:
         }
         self._workspace: GitWorkspace | None = None
         self._regenerated: dict[str, str] = {}
-        """The tree with new lock files, by the trees that were merged. A check counts only while it stays the same."""
+        """The tree with regenerated lock files, by the trees that were merged.
+
+        It is cached because a check result applies only to exactly the same tree.
+        """
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        await self._close()
+        await self._discard_workspace()
 
     async def merge(self, onto: str, commit: str, rules: TaskRules) -> TrialMerge | MergeConflict:
-        """Merge ``commit`` into ``onto``. The result is in the user's repository, on no ref.
+        """Merge ``commit`` into ``onto``. The resulting commit is in the user's repository, but on no ref.
 
         Raises:
             RepositoryError, OSError: git failed for another reason than a conflict.
         """
         merged = await self._merge(onto, commit, rules, ChangelogResolution.MERGE)
-        return await self._with_new_locks(merged, onto, commit, rules, ChangelogResolution.MERGE)
+        return await self._resolve_lock_conflicts(merged, onto, commit, rules, ChangelogResolution.MERGE)
 
     async def apply(
         self,
@@ -85,10 +94,10 @@ class TrialMerges:
         *,
         runs_tools: bool = False,
     ) -> TrialMerge | MergeConflict:
-        """Apply the change from ``base`` to ``commit``, as a cherry-pick does. The result's only parent is ``onto``.
+        """Apply the change from ``base`` to ``commit``, like a cherry-pick. The result's only parent is ``onto``.
 
-        The three commits need no common history. To revert a change, swap ``base`` and ``commit``. Only with
-        ``runs_tools`` do package managers resolve lock files, which may take long and need the network.
+        The three commits need no common history. To revert a change, swap ``base`` and ``commit``. With ``runs_tools``,
+        package managers resolve conflicts in lock files, which may take long and need the network.
 
         Raises:
             RepositoryError, OSError: git failed for another reason than a conflict.
@@ -96,50 +105,56 @@ class TrialMerges:
         git = Git(self._git_folder).with_variables(**self._variables)
         ours, before, after = (await git("rev-parse", *(f"{each}^{{tree}}" for each in (onto, base, commit)))).split()
         if ours in (before, after):
-            return await _commit(git, after, onto)
+            return await _write_trial_commit(git, after, onto)
         # Before git 2.40, the only way to choose the merge base is to make it the parent of both sides.
-        one, other = [(await _commit(git, tree, base)).commit for tree in (ours, after)]
+        one, other = [(await _write_trial_commit(git, tree, base)).commit for tree in (ours, after)]
         merged = await self._merge(one, other, rules, changelogs)
         if runs_tools:
-            merged = await self._with_new_locks(merged, one, other, rules, changelogs)
+            merged = await self._resolve_lock_conflicts(merged, one, other, rules, changelogs)
         if isinstance(merged, MergeConflict):
             return merged
-        return merged._replace(commit=(await _commit(git, merged.tree, onto)).commit)
+        return merged._replace(commit=(await _write_trial_commit(git, merged.tree, onto)).commit)
 
     async def _merge(
         self, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution
     ) -> TrialMerge | MergeConflict:
         try:
             with temporary_folder(self._git_folder) as empty:
-                merged = await self._without_checkout(empty, onto, commit, how)
-            return await self._in_workspace(onto, commit, rules, how) if merged is None else merged
+                merged = await self._merge_without_checkout(empty, onto, commit, how)
+            return await self._merge_in_workspace(onto, commit, rules, how) if merged is None else merged
         except GitError as error:
-            if _UNRELATED in str(error).rpartition("\n")[2]:
+            if _UNRELATED_HISTORIES in str(error).rpartition("\n")[2]:
                 return MergeConflict(())
             raise
 
-    async def _without_checkout(
+    async def _merge_without_checkout(
         self, empty: Path, onto: str, commit: str, how: ChangelogResolution
     ) -> TrialMerge | MergeConflict | None:
-        """None if the merge needs a workspace. In the ``empty`` folder, git reads no attributes of the user's files."""
-        places = {"GIT_DIR": str(self._git_folder), "GIT_WORK_TREE": str(empty), "GIT_INDEX_FILE": str(empty / "index")}
-        git = Git(empty).with_variables(**self._variables, **places)
+        """Merge two commits without a working tree. Return None if the merge needs a workspace.
+
+        Git runs in the ``empty`` folder, so that it reads no attributes from the user's files.
+        """
+        locations = {
+            "GIT_DIR": str(self._git_folder),
+            "GIT_WORK_TREE": str(empty),
+            "GIT_INDEX_FILE": str(empty / "index"),
+        }
+        git = Git(empty).with_variables(**self._variables, **locations)
         try:
-            words = ("merge-tree", "--write-tree", "--messages", "-z", onto, commit)
-            is_clean, printed = await git.run_test(*PLAIN_MERGE_OPTIONS, *words)
+            arguments = ("merge-tree", "--write-tree", "--messages", "-z", onto, commit)
+            is_clean, output = await git.run_test(*PLAIN_MERGE_OPTIONS, *arguments)
         except GitError as error:
-            if _UNRELATED in str(error):
+            if _UNRELATED_HISTORIES in str(error):
                 raise
             return None
-        fields = iter(printed.split("\0"))
+        fields = iter(output.split("\0"))
         tree, unmerged = next(fields), parse_unmerged(takewhile(bool, fields))
         if not tree or any(each.mode == GITLINK for stages in unmerged.values() for each in stages.values()):
             return None
-        notes = _notes(fields)
-        merged_by_line = {path for kind, paths in notes if kind == "Auto-merging" for path in paths}
-        if (
-            how is not ChangelogResolution.MERGE
-        ):  # the driver `union` would bring in the neighbouring entries of other changes
+        messages = _parse_merge_messages(fields)
+        merged_by_line = {path for kind, paths in messages if kind == "Auto-merging" for path in paths}
+        if how is not ChangelogResolution.MERGE:
+            # The merge driver `union` would bring in the neighbouring entries of other changes.
             merged_by_line = {path for path in merged_by_line if not is_changelog(path)}
         if merged_by_line:
             await git("read-tree", onto)
@@ -149,17 +164,21 @@ class TrialMerges:
                 return None
         if not is_clean:
             resolved = await merge_changelogs(git, unmerged, how)
-            folders = [paths[0] for kind, paths in notes if "directory rename" in kind and kind.startswith("CONFLICT")]
-            if left := unmerged.keys() - resolved.keys() or folders:
-                return _conflict(left, onto, commit)
+            folders = [
+                paths[0] for kind, paths in messages if "directory rename" in kind and kind.startswith("CONFLICT")
+            ]
+            if conflicts := unmerged.keys() - resolved.keys() or folders:
+                return _make_conflict(conflicts, onto, commit)
             if not resolved:
                 return None
             await git("read-tree", tree)
             await stage_files(git, resolved)
-            return (await _commit(git, await git("write-tree"), onto, commit))._replace(resolved=tuple(resolved))
-        return await _commit(git, tree, onto, commit)
+            return (await _write_trial_commit(git, await git("write-tree"), onto, commit))._replace(
+                resolved=tuple(resolved)
+            )
+        return await _write_trial_commit(git, tree, onto, commit)
 
-    async def _in_workspace(
+    async def _merge_in_workspace(
         self, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution
     ) -> TrialMerge | MergeConflict:
         is_reusable = False
@@ -169,31 +188,31 @@ class TrialMerges:
             else:
                 await self._workspace.checkout(onto)
             merged = await self._merge_files(self._workspace, onto, commit, how)
-            is_reusable = not any(_PROGRAMS.fullmatch(each.key) for each in self._workspace.settings)
+            is_reusable = not any(_PROGRAM_SETTINGS.fullmatch(each.key) for each in self._workspace.settings)
             return merged
         finally:
             if not is_reusable:
-                await self._close()
+                await self._discard_workspace()
 
     async def _merge_files(
         self, workspace: GitWorkspace, onto: str, commit: str, how: ChangelogResolution
     ) -> TrialMerge | MergeConflict:
         git = workspace.sandboxed_git().with_variables(**self._variables)
         if unmerged := await merge_into_checkout(git, commit, "--no-ff", changelogs=how):
-            return _conflict(unmerged, "HEAD", commit)
+            return _make_conflict(unmerged, "HEAD", commit)
         return await self._export_index(workspace, git, onto, commit)
 
     async def _export_index(self, workspace: GitWorkspace, git: Git, onto: str, commit: str) -> TrialMerge:
-        merged = await _commit(git, await git("write-tree"), onto, commit)
+        merged = await _write_trial_commit(git, await git("write-tree"), onto, commit)
         ref = f"refs/swoosh/merging/{workspace.folder.name}"
         await workspace.export(merged.commit, ref)
         await Git(self._git_folder)("update-ref", "-d", ref)
         return merged
 
-    async def _with_new_locks(
+    async def _resolve_lock_conflicts(
         self, merged: TrialMerge | MergeConflict, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution
     ) -> TrialMerge | MergeConflict:
-        """The merge again if only lock files conflict, and their tools can resolve that."""
+        """If only lock files conflict, regenerate them and return the new merge. Otherwise return ``merged``."""
         if isinstance(merged, TrialMerge) or not are_lock_files(merged.files):
             return merged
         git = Git(self._git_folder).with_variables(**self._variables)
@@ -201,23 +220,27 @@ class TrialMerges:
         trees = await git("rev-parse", *(f"{each}^{{tree}}" for each in sides))
         tree = self._regenerated.get(trees)
         if tree is None or not await git.succeeds("cat-file", "-e", tree):
-            tree = await self._regenerate(onto, commit, rules, how)
+            tree = await self._regenerate_lock_files(onto, commit, rules, how)
         if tree is None:
             return merged
         self._regenerated[trees] = tree
-        return (await _commit(git, tree, onto, commit))._replace(resolved=merged.files)
+        return (await _write_trial_commit(git, tree, onto, commit))._replace(resolved=merged.files)
 
-    async def _regenerate(self, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution) -> str | None:
+    async def _regenerate_lock_files(
+        self, onto: str, commit: str, rules: TaskRules, how: ChangelogResolution
+    ) -> str | None:
         workspace = await self._workspaces.open_clean("lock", onto, rules, setup=False)
         try:
             git = workspace.sandboxed_git().with_variables(**self._variables)
             unmerged = await merge_into_checkout(git, commit, "--no-ff", changelogs=how)
             if (
-                locks := await choose_sides(git, unmerged, commit, only_ours=how is not ChangelogResolution.MERGE)
+                locks := await prepare_lock_conflicts(
+                    git, unmerged, commit, only_ours=how is not ChangelogResolution.MERGE
+                )
             ) is None:
                 return None
             merged = await self._export_index(workspace, git, onto, commit)
-            if (files := await regenerate(workspace, git, locks)) is None:
+            if (files := await regenerate_lock_files(workspace, git, locks)) is None:
                 return None
         finally:
             await workspace.discard()
@@ -230,27 +253,30 @@ class TrialMerges:
                 )
             return await git("write-tree")
 
-    async def _close(self) -> None:
+    async def _discard_workspace(self) -> None:
         workspace, self._workspace = self._workspace, None
         if workspace is not None:
             await workspace.discard()
 
 
-async def _commit(git: Git, tree: str, *parents: str) -> TrialMerge:
-    words = [word for parent in dict.fromkeys(parents) for word in ("-p", parent)]
-    return TrialMerge(await git("commit-tree", "--no-gpg-sign", "-m", _MESSAGE, *words, tree), tree)
+async def _write_trial_commit(git: Git, tree: str, *parents: str) -> TrialMerge:
+    arguments = [word for parent in dict.fromkeys(parents) for word in ("-p", parent)]
+    return TrialMerge(await git("commit-tree", "--no-gpg-sign", "-m", _MESSAGE, *arguments, tree), tree)
 
 
-def _notes(fields: Iterable[str]) -> list[tuple[str, list[str]]]:
-    """The kind and the paths of each message of ``git merge-tree -z``."""
-    found, rest = [], iter(fields)
+def _parse_merge_messages(fields: Iterable[str]) -> list[tuple[str, list[str]]]:
+    """Return the kind and the paths of each message of ``git merge-tree -z``."""
+    messages, rest = [], iter(fields)
     while (count := next(rest, "")).isdigit():
         *paths, kind, _ = islice(rest, int(count) + 2)
-        found.append((kind, paths))
-    return found
+        messages.append((kind, paths))
+    return messages
 
 
-def _conflict(paths: Iterable[str], *sides: str) -> MergeConflict:
-    """Git names a file ``FILE~SIDE`` if the other side has a folder or a link in its place."""
+def _make_conflict(paths: Iterable[str], *sides: str) -> MergeConflict:
+    """Return the conflict in these paths, without the suffixes that git may have added.
+
+    Git names a file ``FILE~SIDE`` if the other side has a folder or a link at its path.
+    """
     suffix = re.compile(rf"~(?:{'|'.join(map(re.escape, sides))})$")
     return MergeConflict(tuple(sorted({suffix.sub("", path) for path in paths})))

@@ -25,7 +25,7 @@ from cluster.agents.changes.rendering import Job, render
 from cluster.agents.page.context import PAGE
 from cluster.agents.page.responses import PageError, as_sentence, json_response, parameter
 from cluster.agents.policy.text import SHORT
-from cluster.agents.take.outstanding import whole_change
+from cluster.agents.take.outstanding import compare_with_merged_work
 from swoosh import limits
 from swoosh.text import legible
 
@@ -164,7 +164,7 @@ async def _work(request: web.Request) -> TaskWork | None:
 async def _list(request: web.Request, work: TaskWork | None) -> _Listing:
     page = request.app[PAGE]
     if work is None:
-        comparison = await whole_change(page.home, (await page.snapshot()).board.rules)
+        comparison = await compare_with_merged_work(page.home, (await page.snapshot()).board.rules)
     else:
         comparison = await work.compare(request.query.get("commit"), request.query.get("since"))
     with isolated(page.home, comparison.commit) as git:

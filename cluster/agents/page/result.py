@@ -12,7 +12,7 @@ from cluster.agents.page.context import PAGE, Page
 from cluster.agents.page.responses import PageError, as_sentence, json_response
 from cluster.agents.policy.status.result import Outstanding, result_of
 from cluster.agents.revert.request import revert_task
-from cluster.agents.take.outstanding import outstanding, own_tip
+from cluster.agents.take.outstanding import read_outstanding_work, read_user_tip
 from swoosh.client.tasks import Snapshot
 from swoosh.errors import UNREADABLE
 from swoosh.state import TaskState
@@ -30,9 +30,9 @@ class OutstandingCache:
         """None if git cannot tell now."""
         board, queue = snapshot.board, snapshot.queue
         try:
-            key = await own_tip(page.home, board.rules), queue.commit, board.count_in(TaskState.MERGED)
+            key = await read_user_tip(page.home, board.rules), queue.commit, board.count_in(TaskState.MERGED)
             if key not in self._last:
-                self._last = {key: await outstanding(page.home, board, queue)}
+                self._last = {key: await read_outstanding_work(page.home, board, queue)}
         except (RepositoryError, OSError):
             return None
         return self._last[key]

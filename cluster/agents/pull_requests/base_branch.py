@@ -9,7 +9,7 @@ from __future__ import annotations
 from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
-from cluster.agents.merging.warnings import Warnings
+from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.commits.model import Change
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.merging.target import TARGET, Target, merged_tasks
@@ -25,7 +25,7 @@ _TASKS_NAMED = 10
 class BaseBranch:
     """The base branch on the remote, as one helper reads it."""
 
-    def __init__(self, board: Board, repository: MergeRepository, warnings: Warnings) -> None:
+    def __init__(self, board: Board, repository: MergeRepository, warnings: MergerWarnings) -> None:
         self._board, self._repository, self._warnings = board, repository, warnings
         self._left: Target | None = None
         """The branches when the target could not follow."""

@@ -11,9 +11,9 @@ from contextlib import suppress
 
 from cluster.agents.forges.interface import Forge, NotFound
 from cluster.agents.git.branches import task_branch
-from cluster.agents.merge_queue.batches import Batches
+from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
-from cluster.agents.merging.log import Snapshot
+from cluster.agents.merging.log import QueueSnapshot
 from cluster.agents.policy.merging.target import Target
 from cluster.agents.policy.tasks.unmerged_dependencies import recorded_dependencies
 from cluster.runtime.clock import Clock
@@ -26,7 +26,7 @@ EMPTY_SECONDS = 55.0
 class PullConflicts:
     """Examines the delivered submissions of one project."""
 
-    def __init__(self, forge: Forge, repository: MergeRepository, batches: Batches, clock: Clock) -> None:
+    def __init__(self, forge: Forge, repository: MergeRepository, batches: BatchTester, clock: Clock) -> None:
         self._forge, self._repository, self._batches, self._clock = forge, repository, batches, clock
         self._tip: str | None = None
         self._fitting: dict[str, tuple[str, frozenset[str]]] = {}
@@ -46,7 +46,7 @@ class PullConflicts:
             }
         self._tip = target.tip
 
-    async def has_conflict(self, snapshot: Snapshot, target: Target, name: str) -> bool:
+    async def has_conflict(self, snapshot: QueueSnapshot, target: Target, name: str) -> bool:
         """Whether the forge cannot merge the request of a delivered task."""
         record = snapshot.waiting[name].pull_request
         assert record, "the task is delivered"
@@ -75,7 +75,7 @@ class PullConflicts:
         commit, since = self._empty[name]
         return commit == task.pull_request.pushed and self._clock.monotonic() >= since + EMPTY_SECONDS
 
-    async def may_be_merged(self, snapshot: Snapshot, name: str) -> bool:
+    async def may_be_merged(self, snapshot: QueueSnapshot, name: str) -> bool:
         """Whether the forge has merged a later request that includes this task's work, and the log lacks that yet."""
         included = Dependency(name, snapshot.waiting[name].commit)
         for task in snapshot.board.tasks.values():
@@ -92,7 +92,7 @@ class PullConflicts:
         return frozenset(await self._repository.changed_files(target.tip, merged.commit))
 
     async def _merge(
-        self, snapshot: Snapshot, target: Target, name: str, commit: str
+        self, snapshot: QueueSnapshot, target: Target, name: str, commit: str
     ) -> TrialMerge | MergeConflict | None:
         """The merge as a forge would make it, for which entries of changelogs conflict. None without the commit."""
         if not await self._repository.fetch_if_missing(commit, task_branch(name)):

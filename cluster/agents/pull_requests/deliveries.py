@@ -18,13 +18,13 @@ from cluster.agents.forges.policy.items import Pull
 from cluster.agents.git.branches import kept_branch, rework_branch, task_branch
 from cluster.agents.git.remote import AccessRefused, ContentRefused
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.merge_queue.batches import Batches
+from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
-from cluster.agents.merging.messages import Landing, Messages
-from cluster.agents.merging.notes import Notes
-from cluster.agents.merging.progress import Progress
-from cluster.agents.merging.recorded_checks import RecordedChecks
+from cluster.agents.merging.log import MergerLog, NotRecorded, QueueSnapshot
+from cluster.agents.merging.messages import BatchItem, MergeMessageWriter
+from cluster.agents.merging.notes import MergerReporter
+from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.policy.merging.problems import Problem, push_refused, submission_error
 from cluster.agents.policy.merging.target import Target
 from cluster.agents.policy.tasks.unmerged_dependencies import recorded_dependencies, unmerged_dependencies
@@ -53,7 +53,7 @@ _OF_OPEN_REQUESTS = (Problem.NOT_REBUILT, Problem.REBUILD_REFUSED, Problem.DEPEN
 class _Job:
     """One delivery: the task ``name`` as ``snapshot`` has it, and the base branch that it goes to."""
 
-    snapshot: Snapshot
+    snapshot: QueueSnapshot
     target: Target
     name: str
 
@@ -88,12 +88,12 @@ class Deliveries:
         self,
         forge: Forge,
         repository: MergeRepository,
-        log: QueueLog,
+        log: MergerLog,
         pulls: PullLog,
-        batches: Batches,
-        checks: RecordedChecks,
-        messages: Messages,
-        notes: Notes,
+        batches: BatchTester,
+        checks: CheckRecorder,
+        messages: MergeMessageWriter,
+        notes: MergerReporter,
         clock: Clock,
     ) -> None:
         self._forge, self._repository, self._log, self._pulls = forge, repository, log, pulls
@@ -105,45 +105,45 @@ class Deliveries:
         """The tasks that only wait for their check: their inputs, and whether they have an open request."""
         self._postponed: dict[str, _Postponed] = {}
 
-    def are_due(self, snapshot: Snapshot) -> bool:
+    def are_due(self, snapshot: QueueSnapshot) -> bool:
         """Whether an accepted submission is in no request yet, or a request has to be rebuilt."""
         return any(delivery.is_due(name, snapshot.board.tasks) for name in snapshot.waiting)
 
-    async def advance(self, snapshot: Snapshot, target: Target) -> Progress:
+    async def advance(self, snapshot: QueueSnapshot, target: Target) -> PassOutcome:
         """Rebuild a request that no longer fits, or else deliver the next submission."""
         waiting = snapshot.waiting
         self._examined = {name: each for name, each in self._examined.items() if name in waiting}
         self._postponed = {name: each for name, each in self._postponed.items() if name in waiting}
         for name, each in self._postponed.items():
             if not waiting[name].is_delivered:
-                self._notes.delay(each.why, quietly=True)
+                self._notes.add_delay(each.why, quietly=True)
         await self._conflicts.base_moved(target)
         try:
             for name in sorted(waiting, key=lambda name: not waiting[name].is_delivered):
-                if await self._advance(_Job(snapshot, target, name)) is Progress.CHANGED:
-                    return Progress.CHANGED
+                if await self._advance(_Job(snapshot, target, name)) is PassOutcome.CHANGED:
+                    return PassOutcome.CHANGED
         except ForgeUnusable as error:  # the watcher says that
             why = MergeWarning(Problem.FORGE_UNAVAILABLE, f"gets no pull request yet: {error}")
-            self._notes.delay(why, quietly=True)
-            return Progress.BLOCKED
+            self._notes.add_delay(why, quietly=True)
+            return PassOutcome.BLOCKED
         present = {each.why.key for name, each in self._postponed.items() if waiting[name].is_delivered}
         for warning in snapshot.queue.warnings or ():
             if warning.code in _OF_OPEN_REQUESTS and warning.key not in present:
                 self._notes.warnings.clear(Problem(warning.code), warning.task)
-        return Progress.NOTHING
+        return PassOutcome.NOTHING
 
-    async def _advance(self, job: _Job) -> Progress:
+    async def _advance(self, job: _Job) -> PassOutcome:
         """One task's trouble holds up no other."""
         name, now = job.name, self._clock.monotonic()
         earlier = self._postponed.get(name)
         if earlier and now < earlier.until and earlier.inputs == job.inputs and earlier.base in (None, job.target.tip):
-            return Progress.NOTHING
+            return PassOutcome.NOTHING
         try:
             progress = await self._deliver(job) if await self._is_due(job) else await self._finish_if_empty(job)
         except ForgeUnusable:
             raise
         except (NotRecorded, RepositoryError, OSError) as error:
-            self._batches.forget_merges()
+            self._batches.clear_merge_cache()
             why = submission_error(name, str(error))
             if job.task.is_delivered:
                 why = MergeWarning(Problem.NOT_REBUILT, f"the pull request of {name} is outdated: {error}", task=name)
@@ -160,31 +160,31 @@ class Deliveries:
             return False
         return await self._conflicts.has_conflict(job.snapshot, job.target, job.name)
 
-    async def _finish_if_empty(self, job: _Job) -> Progress:
+    async def _finish_if_empty(self, job: _Job) -> PassOutcome:
         """The base branch may get a change in another way, as by `git cherry-pick`. The watcher closes the request."""
         if not self._conflicts.is_empty(job.name, job.task):
-            return Progress.NOTHING
+            return PassOutcome.NOTHING
         await self._pulls.merged_otherwise(job.name, job.task, job.target.tip)
-        return Progress.CHANGED
+        return PassOutcome.CHANGED
 
-    def _postpone(self, job: _Job, postponed: _Postponed) -> Progress:
+    def _postpone(self, job: _Job, postponed: _Postponed) -> PassOutcome:
         self._postponed[job.name] = postponed
         if job.task.is_delivered:
             self._notes.warnings.warn(postponed.why)
         else:
-            self._notes.delay(postponed.why)
-        return Progress.NOTHING
+            self._notes.add_delay(postponed.why)
+        return PassOutcome.NOTHING
 
     # --- up to the check ----------------------------------------------------------------------------------------------
 
-    async def _deliver(self, job: _Job) -> Progress:
+    async def _deliver(self, job: _Job) -> PassOutcome:
         name, task = job.name, job.task
         if not (task.is_delivered or await self._repository.fetch_if_missing(task.commit, task.branch)):
             raise RepositoryError(f"{self._repository.location} lacks its commit {task.commit}")
         target, branch = await self._trials.read(job.snapshot, job.target, name)
         job = replace(job, target=target)
         if name not in self._examined or self._examined[name][0] != job.inputs:
-            if isinstance(pull := await self._examine(job), Progress):
+            if isinstance(pull := await self._examine(job), PassOutcome):
                 return pull
             self._examined[name] = job.inputs, pull is not None
         has_request = self._examined[name][1]
@@ -193,14 +193,16 @@ class Deliveries:
             return await self._give_up(job, trial)
         if trial.result.tree == trial.start.tree and not (has_request or job.dependencies):
             is_pushed = await self._repository.contains(target.tip, task.commit)
-            await self._log.merged(name, task, task.commit if is_pushed else target.tip)  # somebody has put it there
-            return Progress.CHANGED
+            await self._log.record_merge(
+                name, task, task.commit if is_pushed else target.tip
+            )  # somebody has put it there
+            return PassOutcome.CHANGED
         # The base stays the same meanwhile. Otherwise a slow check would never end in a busy repository.
-        while (check := await self._checks.advance(job.snapshot, trial)) is Progress.CHANGED:
+        while (check := await self._checks.advance(job.snapshot, trial)) is PassOutcome.CHANGED:
             if (later := await self._still_due(job)) is None:
-                return Progress.CHANGED
+                return PassOutcome.CHANGED
             job = later
-        if isinstance(check, Progress):
+        if isinstance(check, PassOutcome):
             return check
         if isinstance(check, Failure):
             return await self._give_up(job, check)
@@ -208,31 +210,31 @@ class Deliveries:
         for _ in range(GIVE_WAY_SECONDS if check.machine != job.snapshot.machine and not task.is_delivered else 0):
             await self._clock.sleep(1)
             if await self._still_due(job) is None:
-                return Progress.CHANGED
+                return PassOutcome.CHANGED
         return await self._publish(job, trial, check, has_request=has_request)
 
-    async def _examine(self, job: _Job) -> Pull | Progress | None:
+    async def _examine(self, job: _Job) -> Pull | PassOutcome | None:
         """Deal with a submission that needs no check, or cannot be delivered. Otherwise as ``_request``."""
         name, task = job.name, job.task
-        if isinstance(pull := await self._request(job), Progress) or task.is_delivered:
+        if isinstance(pull := await self._request(job), PassOutcome) or task.is_delivered:
             return pull
         is_unrecorded = pull and not task.open_pull_request and description.is_about(name, pull.text)
         if pull and is_unrecorded and pull.head and await self._repository.contains(pull.head, task.commit):
             return await self._record(job, pull, Record(task.commit))  # an earlier release has opened it
         conflict = await dropped_base(self._repository, task, job.target)
-        if conflict := conflict or await self._batches.discarded_work_in(job.snapshot, job.target, task.commit):
-            await self._log.conflicts(name, task, conflict)
-            return Progress.CHANGED
+        if conflict := conflict or await self._batches.find_discarded_work(job.snapshot, job.target, task.commit):
+            await self._log.record_conflict(name, task, conflict)
+            return PassOutcome.CHANGED
         return pull
 
-    async def _request(self, job: _Job) -> Pull | Progress | None:
+    async def _request(self, job: _Job) -> Pull | PassOutcome | None:
         """The open request for a task's submission. None if it needs a new one, and progress if it gets none now."""
         task = job.task
         if record := task.open_pull_request:
             with suppress(NotFound):
                 if (pull := await self._forge.pull(record.number)).state == PullState.OPEN:
                     return pull
-            return Progress.NOTHING  # the watcher reports what has become of it
+            return PassOutcome.NOTHING  # the watcher reports what has become of it
         found = await self._forge.find_pull(task_branch(job.name), job.target.rules.base)
         if found is None or found.is_from_fork:
             return None
@@ -246,7 +248,7 @@ class Deliveries:
         unrecorded = await unrecorded_delivery(self._repository, job.name, task, found)
         return await self._record(job, found, unrecorded) if unrecorded else None
 
-    async def _give_up(self, job: _Job, obstacle: Obstacle) -> Progress:
+    async def _give_up(self, job: _Job, obstacle: Obstacle) -> PassOutcome:
         """Send the task back, unless it has to wait for a dependency."""
         name, task = job.name, job.task
         self._examined.pop(name, None)
@@ -255,41 +257,41 @@ class Deliveries:
             return self._postpone(job, _Postponed(warning, job.inputs, job.target.tip))
         assert not isinstance(obstacle, DependencyConflict), "no agent on this task can resolve that"
         if await self._still_due(job) is None:
-            return Progress.CHANGED
-        if isinstance(await self._request(job), Progress):  # people may have merged or closed it just now
-            return Progress.NOTHING
+            return PassOutcome.CHANGED
+        if isinstance(await self._request(job), PassOutcome):  # people may have merged or closed it just now
+            return PassOutcome.NOTHING
         if await self._conflicts.may_be_merged(job.snapshot, name):  # the watcher finds that out
-            return Progress.NOTHING
+            return PassOutcome.NOTHING
         if isinstance(obstacle, Failure):
-            await self._log.failed(name, task, obstacle.reason)
+            await self._log.record_failure(name, task, obstacle.reason)
         else:
             report = await conflict_report(self._repository, job.snapshot, job.target, name, obstacle)
-            await self._log.conflicts(name, task, report)
-        return Progress.CHANGED
+            await self._log.record_conflict(name, task, report)
+        return PassOutcome.CHANGED
 
     # --- after the check ----------------------------------------------------------------------------------------------
 
-    async def _publish(self, job: _Job, trial: Trial, check: Check, *, has_request: bool) -> Progress:
+    async def _publish(self, job: _Job, trial: Trial, check: Check, *, has_request: bool) -> PassOutcome:
         """The branch was read before the board is, so a slow helper never replaces a later submission."""
         name, task, dependencies = job.name, job.task, job.dependencies
         if await self._still_due(job) is None:
-            return Progress.CHANGED
-        if isinstance(pull := await self._request(job), Progress):
+            return PassOutcome.CHANGED
+        if isinstance(pull := await self._request(job), PassOutcome):
             return pull
         if has_request != (pull is not None):
-            return Progress.CHANGED
-        landing = Landing(
+            return PassOutcome.CHANGED
+        landing = BatchItem(
             name, task, trial.result.tree, None if trial.change.after == task.commit else trial.change.after
         )
         evidence = await self._writer.evidence(landing, check, job.target, trial.start.commit)
         written = await self._writer.write(job.snapshot, job.target, trial, evidence)
         if await self._still_due(job) is None:  # hooks and signing may have taken minutes
-            return Progress.CHANGED
+            return PassOutcome.CHANGED
         if pull and dependencies and not (pull.is_draft or recorded_dependencies(task)):
             await self._forge.set_draft(pull.number, is_draft=True)  # before it gets their commits
         try:
             if not await self._push(job, trial, written.tip, pull):
-                return Progress.CHANGED
+                return PassOutcome.CHANGED
         except ContentRefused as refusal:
             return await self._give_up(job, Failure(refusal.reason))
         except AccessRefused as refusal:
@@ -303,7 +305,7 @@ class Deliveries:
             title, base = description.title(task), job.target.rules.base
             pull = await self._forge.open_pull(task_branch(name), base, title, part, is_draft=bool(dependencies))
         elif not await self._update(job, pull.number, part):
-            return Progress.NOTHING
+            return PassOutcome.NOTHING
         content = PullContent(written.base, written.head, dependencies)
         progress = await self._record(job, pull, Record(task.commit, content=content))
         if task.branch == rework_branch(name) and not task.is_delivered:
@@ -358,15 +360,15 @@ class Deliveries:
                     await self._forge.comment_on_pull(number, marked(*notice))
         return True
 
-    async def _record(self, job: _Job, pull: Pull, record: Record) -> Progress:
+    async def _record(self, job: _Job, pull: Pull, record: Record) -> PassOutcome:
         name, task = job.name, job.task
         if task.delay:
-            await self._log.delayed(name, task, None)
+            await self._log.record_delay(name, task, None)
         if await self._pulls.delivered(name, pull.number, pull.url, record) and pull.state == PullState.OPEN:
             waits = "is a draft" if record.content and record.content.dependencies else "waits to be merged"
             what = "is rebuilt" if task.is_delivered else waits
-            self._notes.news(f"{name} {what} at {pull.url}")
-        return Progress.CHANGED
+            self._notes.report_event(f"{name} {what} at {pull.url}")
+        return PassOutcome.CHANGED
 
     async def _still_due(self, job: _Job) -> _Job | None:
         """The job with the board as it is now, unless its inputs have changed."""

@@ -6,13 +6,13 @@ from typing import NamedTuple
 
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.interface import Forge
-from cluster.agents.merge_queue.batches import Batches
+from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merging.interfaces import REMOTE_POLL_SECONDS, MergeRepository
-from cluster.agents.merging.log import QueueLog, Snapshot
-from cluster.agents.merging.messages import Messages
-from cluster.agents.merging.notes import Notes
-from cluster.agents.merging.progress import Progress
-from cluster.agents.merging.recorded_checks import RecordedChecks
+from cluster.agents.merging.log import MergerLog, QueueSnapshot
+from cluster.agents.merging.messages import MergeMessageWriter
+from cluster.agents.merging.notes import MergerReporter
+from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.merging.target import Target
 from cluster.agents.pull_requests.base_branch import BaseBranch
@@ -48,11 +48,11 @@ class PullRequestDriver:
         forge: Forge,
         repository: MergeRepository,
         base_branch: BaseBranch,
-        log: QueueLog,
-        batches: Batches,
-        checks: RecordedChecks,
-        messages: Messages,
-        notes: Notes,
+        log: MergerLog,
+        batches: BatchTester,
+        checks: CheckRecorder,
+        messages: MergeMessageWriter,
+        notes: MergerReporter,
         clock: Clock,
     ) -> None:
         self._base_branch, self._notes, self._clock = base_branch, notes, clock
@@ -65,7 +65,7 @@ class PullRequestDriver:
         """Make the next step read the base branch again."""
         self._last_read = None
 
-    async def advance(self, snapshot: Snapshot) -> Progress:
+    async def advance(self, snapshot: QueueSnapshot) -> PassOutcome:
         """Take the next step with the waiting submissions.
 
         The remote is read only for a submission that is due, after a merge, and once a minute.
@@ -77,8 +77,8 @@ class PullRequestDriver:
         if not (last and is_current) or self._deliveries.are_due(snapshot):
             last = self._last_read = _BaseRead(await self._base_branch.sync(), merges, now)
         if last.base.rules != snapshot.rules:
-            return Progress.CHANGED
+            return PassOutcome.CHANGED
         progress = await self._deliveries.advance(snapshot, last.base)
-        if progress is Progress.NOTHING and not self._deliveries.are_due(snapshot):
-            self._notes.all_done()
+        if progress is PassOutcome.NOTHING and not self._deliveries.are_due(snapshot):
+            self._notes.forget_printed_delays()
         return progress

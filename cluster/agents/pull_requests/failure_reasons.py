@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from cluster.agents.git.branches import task_branch
-from cluster.agents.merge_queue.failure_reasons import file_conflict
+from cluster.agents.merge_queue.failure_reasons import explain_file_conflict
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.log import ConflictReport, Snapshot
+from cluster.agents.merging.log import ConflictReport, QueueSnapshot
 from cluster.agents.policy.merging.target import Target, began_on
 from cluster.agents.policy.tasks.unmerged_dependencies import included_work, is_start, unmerged_dependencies
 from cluster.agents.policy.text import SHORT, named_files
@@ -32,7 +32,7 @@ async def dropped_base(repository: MergeRepository, task: BoardTask, target: Tar
 
 
 async def conflict_report(
-    repository: MergeRepository, snapshot: Snapshot, target: Target, name: str, obstacle: OwnConflict | PeoplesWork
+    repository: MergeRepository, snapshot: QueueSnapshot, target: Target, name: str, obstacle: OwnConflict | PeoplesWork
 ) -> ConflictReport:
     """What the work conflicts with: commits of people, a dependency, or the base branch."""
     if isinstance(obstacle, PeoplesWork) or not obstacle.files:
@@ -50,4 +50,4 @@ async def conflict_report(
                 "depends on; the next attempt begins with these conflicts marked, and must keep what both sides want"
             )
             return ConflictReport(ConflictSource(ConflictCause.FILES, work.head), reason, obstacle.files)
-    return await file_conflict(repository, obstacle.commit, obstacle.files, target)
+    return await explain_file_conflict(repository, obstacle.commit, obstacle.files, target)

@@ -12,9 +12,9 @@ from cluster.agents.forges.policy.items import Pull
 from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
-from cluster.agents.merging.log import Recorded
-from cluster.agents.merging.messages import Messages
-from cluster.agents.merging.warnings import Warnings
+from cluster.agents.merging.log import RecordOutcome
+from cluster.agents.merging.messages import MergeMessageWriter
+from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.commits.change_trailer import ChangeName
 from cluster.agents.policy.commits.delivery_trailer import trailer_in
 from cluster.agents.policy.commits.model import Change
@@ -44,8 +44,8 @@ class PullMerges:
         self,
         repository: MergeRepository,
         log: PullLog,
-        messages: Messages,
-        warnings: Warnings,
+        messages: MergeMessageWriter,
+        warnings: MergerWarnings,
         is_base: Callable[[str], bool],
     ) -> None:
         self._repository, self._log, self._messages, self._warnings = repository, log, messages, warnings
@@ -58,9 +58,11 @@ class PullMerges:
         found = await self._arrival(name, task, pull, base, merged if is_shown else None)
         if found is Arrival.MISSING:
             reason = delivery.why_missing(pull, base.branch, has_merge=is_shown)
-            if await self._log.merge_missed(name, pull.number, reason) is not Recorded.UNSUPPORTED:
+            if await self._log.merge_missed(name, pull.number, reason) is not RecordOutcome.UNSUPPORTED:
                 return
-            self._warnings.event(MergeWarning(Problem.CHANGE_MISSING, f"{name}: {reason}", task=name, commit=merged))
+            self._warnings.warn_of_event(
+                MergeWarning(Problem.CHANGE_MISSING, f"{name}: {reason}", task=name, commit=merged)
+            )
         else:
             await self.delete_branches(name, [pull.head, record.commit])
         if found is Arrival.ALTERED and not record.altered:
@@ -70,7 +72,7 @@ class PullMerges:
         is_reworked = not (task.is_delivered or task.state == TaskState.MERGED)
         if await self._log.merged(name, task, pull.number, merged) and is_reworked:
             text = f"{name} was merged at {pull.url}, without any work that was done on it since its delivery"
-            self._warnings.event(MergeWarning(Problem.REWORK_UNMERGED, text, task=name, commit=merged))
+            self._warnings.warn_of_event(MergeWarning(Problem.REWORK_UNMERGED, text, task=name, commit=merged))
 
     async def report_dependencies(self, name: str, tasks: Mapping[str, BoardTask], base: Target, merged: str) -> None:
         """Finish the tasks whose work has come with the request of ``name``, which people have merged before theirs.
@@ -141,7 +143,7 @@ class PullMerges:
             return
         own = await repository.apply(commit.parents[0], change, base.rules, runs_tools=False)
         if not isinstance(own, MergeConflict) and own.tree == commit.tree and task.pull_request:
-            signer, sign = await self._messages.signer(), self._messages.sign
+            signer, sign = await self._messages.read_signer_chain(), self._messages.sign
             await repository.pull_commits.extend_receipt(name, task.pull_request.commit, commit.change, signer, sign)
 
 

@@ -10,7 +10,7 @@ from cluster.agents.actions.relaying import relay, relay_steering
 from cluster.agents.actions.verdicts import Reject
 from cluster.agents.forges.comment_claims import CommentClaims
 from cluster.agents.forges.policy.comments import person
-from cluster.agents.merging.log import OVERTAKEN, NotRecorded, Recorded
+from cluster.agents.merging.log import RACE_GUARDS, NotRecorded, RecordOutcome
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.agents.pull_requests.policy.decision import Decline, Record, Reopen, RequestChanges, Steer
 from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER, is_refused_by, propose_with_text
@@ -19,7 +19,7 @@ from swoosh.client import Accepted, Board, Outcome
 from swoosh.state import BoardTask, LineComment
 
 _OVERTAKEN = (
-    *OVERTAKEN,
+    *RACE_GUARDS,
     *("delivery_settable", "pull_request_current", "pull_request_open"),
     *("events_unhandled", "steering_possible", "task_unfinished"),
 )
@@ -39,12 +39,12 @@ class PullLog:
         step = partial(self._board.delivered, closed=record.closed, content=record.content, altered=record.altered)
         return was_accepted(await step(name, number, url, record.commit))
 
-    async def merge_missed(self, name: str, number: int, reason: str) -> Recorded:
+    async def merge_missed(self, name: str, number: int, reason: str) -> RecordOutcome:
         """Report that the forge has merged a task's request, and that the base branch lacks its change."""
         outcome = await propose_with_text(partial(self._board.merge_missed, name, number), reason)
         if is_chart_too_old(outcome):
-            return Recorded.UNSUPPORTED
-        return Recorded.YES if was_accepted(outcome) else Recorded.OVERTAKEN
+            return RecordOutcome.UNSUPPORTED
+        return RecordOutcome.YES if was_accepted(outcome) else RecordOutcome.OVERTAKEN
 
     async def merged(self, name: str, task: BoardTask, number: int, commit: str) -> bool:
         """Report that the forge has merged a task's request in ``commit``."""

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from cluster.agents.forges.interface import Forge
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.log import QueueLog, Snapshot
-from cluster.agents.merging.notes import Notes
-from cluster.agents.merging.progress import Progress
+from cluster.agents.merging.log import MergerLog, QueueSnapshot
+from cluster.agents.merging.notes import MergerReporter
+from cluster.agents.merging.progress import PassOutcome
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.pull_requests.log import was_accepted, was_overtaken
@@ -72,7 +72,7 @@ class DeliveryRule:
 class Standby:
     """Explains why tasks wait while a merger stands by."""
 
-    def __init__(self, rule: DeliveryRule, log: QueueLog, notes: Notes, clock: Clock) -> None:
+    def __init__(self, rule: DeliveryRule, log: MergerLog, notes: MergerReporter, clock: Clock) -> None:
         self._rule, self._log, self._notes, self._clock = rule, log, notes, clock
         self.reason: str | None = None
         """Why the merger stands by, or None if it does not."""
@@ -83,14 +83,14 @@ class Standby:
         """Forget the reason, because the merger has another role now."""
         self.reason = None
 
-    async def explain(self, snapshot: Snapshot) -> Progress:
+    async def explain(self, snapshot: QueueSnapshot) -> PassOutcome:
         """Print the reason. Record it as the delay of a task only if no other helper seems to deliver, and once."""
         rule, now = self._rule.in_force(snapshot.rules), self._clock.monotonic()
         assert rule, "only a rule of delivery makes a merger stand by"
         why = f"accepted work is to become pull requests, but {self._rule.find_obstacle(rule)}"
         if why != self.reason:
             self.reason = why
-            self._notes.news(why)
+            self._notes.report_event(why)
         running = snapshot.queue.running
         is_served = running and running.until_ms > self._clock.wall_us() // 1000
         waiting = {name: task for name, task in snapshot.waiting.items() if not (task.is_delivered or is_served)}
@@ -98,6 +98,6 @@ class Standby:
         self._undelivered = {key: self._undelivered.get(key, now + UNDELIVERED_SECONDS) for key in keys}
         for name, task in waiting.items():
             if not task.delay and now >= self._undelivered[name, task.commit]:
-                await self._log.delayed(name, task, MergeWarning(Problem.CANNOT_DELIVER, why))
+                await self._log.record_delay(name, task, MergeWarning(Problem.CANNOT_DELIVER, why))
                 self._undelivered[name, task.commit] = float("inf")
-        return Progress.BLOCKED
+        return PassOutcome.BLOCKED

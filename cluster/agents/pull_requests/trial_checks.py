@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from cluster.agents.merge_queue.broken_target import BrokenTarget
+from cluster.agents.merge_queue.broken_target import BrokenTargetRetries
 from cluster.agents.merge_queue.policy import decision
-from cluster.agents.merging.log import Snapshot
-from cluster.agents.merging.notes import Notes
-from cluster.agents.merging.progress import Progress
-from cluster.agents.merging.recorded_checks import RecordedChecks
+from cluster.agents.merging.log import QueueSnapshot
+from cluster.agents.merging.notes import MergerReporter
+from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.tasks.unmerged_dependencies import TASKS_NAMED
 from cluster.agents.policy.text import listed
@@ -20,35 +20,35 @@ from swoosh.state import Check, CheckOutcome, CheckPurpose, MergeWarning
 class TrialChecks:
     """The checks of one helper. What it remembers only says when to check broken files again."""
 
-    def __init__(self, checks: RecordedChecks, notes: Notes, clock: Clock) -> None:
+    def __init__(self, checks: CheckRecorder, notes: MergerReporter, clock: Clock) -> None:
         self._checks, self._notes, self._clock = checks, notes, clock
-        self._broken: dict[tuple[str, ...], BrokenTarget] = {}
+        self._broken: dict[tuple[str, ...], BrokenTargetRetries] = {}
         """For the base branch with each set of dependencies."""
 
-    async def advance(self, snapshot: Snapshot, trial: Trial) -> Check | Failure | Progress:
+    async def advance(self, snapshot: QueueSnapshot, trial: Trial) -> Check | Failure | PassOutcome:
         """Run the next check that is due, or return the one that has passed, or say that the task is to blame."""
         name, tree, others = trial.branch.task, trial.result.tree, tuple(each.work.task for each in trial.included)
-        task, results = snapshot.waiting[name], snapshot.results(trial.start.tree)
+        task, results = snapshot.waiting[name], snapshot.check_results(trial.start.tree)
         self._broken = {key: each for key, each in self._broken.items() if snapshot.waiting.keys() >= {*key}}
-        broken = self._broken.setdefault(others, BrokenTarget(self._clock))
+        broken = self._broken.setdefault(others, BrokenTargetRetries(self._clock))
         broken.update(results)
-        row = [] if broken.passes_over(tree, results) else [decision.Candidate(name, tree, task.checks or ())]
+        row = [] if broken.should_skip(tree, results) else [decision.MergeCandidate(name, tree, task.checks or ())]
         base = snapshot.rules.base + (f" with the work on {listed(others, TASKS_NAMED)}" if others else "")
-        match decision.decide(row, results, retest=broken.is_retest_due):
-            case decision.Land(_, check):
+        match decision.decide_queue_step(row, results, retest=broken.is_retest_due):
+            case decision.MergeBatch(_, check):
                 return check
             case decision.CheckBatch():
                 await self._checks.run(snapshot, CheckPurpose.BATCH, trial.result, [name])
             case decision.CheckTarget():
                 await self._checks.run(snapshot, CheckPurpose.TARGET, trial.start, retest=results.is_target_broken)
-                broken.target_checked()
-            case decision.Blame(check):
+                broken.mark_target_checked()
+            case decision.BlameFirst(check):
                 fails = "breaks the setup" if check.outcome == CheckOutcome.SETUP_FAILED else "fails the check"
                 return Failure(f"merged into {base}, it {fails}: {task.check_failure or ''}")
             case decision.TargetBroken():
-                broken.all_tried()
+                broken.mark_all_tried()
                 why = f"only work that fixes {base} is merged now, because it fails by itself"
                 detail, only = snapshot.queue.target_failure, name if others else ""
-                self._notes.delay(MergeWarning(Problem.TARGET_BROKEN, why, detail=detail, task=only))
-                return Progress.BLOCKED
-        return Progress.CHANGED
+                self._notes.add_delay(MergeWarning(Problem.TARGET_BROKEN, why, detail=detail, task=only))
+                return PassOutcome.BLOCKED
+        return PassOutcome.CHANGED

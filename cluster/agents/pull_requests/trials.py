@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.merge_queue.batches import Batches
+from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
-from cluster.agents.merging.log import Snapshot
+from cluster.agents.merging.log import QueueSnapshot
 from cluster.agents.policy.commits.delivery_trailer import trailer_in
 from cluster.agents.policy.commits.model import Change, Commit, Committer
 from cluster.agents.policy.merging.target import Target
@@ -87,10 +87,10 @@ class Trial:
 class PullTrials:
     """The trials of one helper. Every method may raise ``RepositoryError``."""
 
-    def __init__(self, repository: MergeRepository, batches: Batches) -> None:
+    def __init__(self, repository: MergeRepository, batches: BatchTester) -> None:
         self._repository, self._batches = repository, batches
 
-    async def read(self, snapshot: Snapshot, target: Target, name: str) -> tuple[Target, Branch]:
+    async def read(self, snapshot: QueueSnapshot, target: Target, name: str) -> tuple[Target, Branch]:
         """The base branch and a task's branch. With an older base, its newest commits would count as the task's."""
         tips = await self._repository.tips(target.branch, task_branch(name))
         base_tip, tip = tips.get(target.branch, target.tip), tips.get(task_branch(name))
@@ -98,7 +98,7 @@ class PullTrials:
         commits = await self._repository.history(tip, without=[target.tip], first_parent=False) if tip else []
         return target, Branch(name, tip, tuple([await self._classified(snapshot, each) for each in commits]))
 
-    async def _classified(self, snapshot: Snapshot, commit: Commit) -> BranchCommit:
+    async def _classified(self, snapshot: QueueSnapshot, commit: Commit) -> BranchCommit:
         if (trailer := trailer_in(commit.message)) and len(commit.parents) == 1:
             fits = trailer.fits(await self._repository.compute_change_id(commit.change))
             return BranchCommit(
@@ -112,7 +112,7 @@ class PullTrials:
 
     async def run(
         self,
-        snapshot: Snapshot,
+        snapshot: QueueSnapshot,
         target: Target,
         branch: Branch,
         dependencies: Sequence[Dependency],
@@ -147,7 +147,7 @@ class PullTrials:
         return found if isinstance(found, OwnConflict) else Trial(branch, included, start, change, result, found)
 
     async def _without_rewriting(
-        self, snapshot: Snapshot, target: Target, branch: Branch, plan: Plan, change: Change, result: TrialMerge
+        self, snapshot: QueueSnapshot, target: Target, branch: Branch, plan: Plan, change: Change, result: TrialMerge
     ) -> Keep | Append | None:
         """The branch will do if the forge's merge of it has the checked files."""
         if not branch.tip or not (plan.keep or plan.may_append):
@@ -166,7 +166,7 @@ class PullTrials:
         return Append(base, TrialMerge(appended, files.tree)) if fits else None
 
     async def _rewrite(
-        self, snapshot: Snapshot, plan: Plan, start: TrialMerge, result: TrialMerge
+        self, snapshot: QueueSnapshot, plan: Plan, start: TrialMerge, result: TrialMerge
     ) -> Rewrite | OwnConflict:
         earlier, later, folded, last = list[Copy](), list[Copy](), list[str](), start
         for each in plan.earlier:
@@ -184,10 +184,12 @@ class PullTrials:
                 later.append(Copy(each.id, last := copied))
         return Rewrite(earlier, later, folded, plan.abandons)
 
-    async def _copy(self, snapshot: Snapshot, commit: BranchCommit, onto: TrialMerge) -> TrialMerge | MergeConflict:
+    async def _copy(
+        self, snapshot: QueueSnapshot, commit: BranchCommit, onto: TrialMerge
+    ) -> TrialMerge | MergeConflict:
         return await self._batches.merge(onto.commit, Change(next(iter(commit.parents), None), commit.id), snapshot)
 
-    async def _gives(self, snapshot: Snapshot, onto: str, commit: str, *, tree: str | None = None) -> bool:
+    async def _gives(self, snapshot: QueueSnapshot, onto: str, commit: str, *, tree: str | None = None) -> bool:
         """Whether a forge can merge two commits, and gets this ``tree``. It cannot combine entries of changelogs."""
         merged = await self._batches.merge(onto, commit, snapshot)
         return isinstance(merged, TrialMerge) and not merged.resolved and tree in (None, merged.tree)

@@ -19,8 +19,8 @@ from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import NotRecorded
-from cluster.agents.merging.messages import Messages
-from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.messages import MergeMessageWriter
+from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.merging.target import Target
 from cluster.agents.policy.tasks.unmerged_dependencies import recorded_dependencies
@@ -71,8 +71,8 @@ class PullWatcher:
         repository: MergeRepository,
         base: BaseBranch,
         log: PullLog,
-        messages: Messages,
-        notes: Notes,
+        messages: MergeMessageWriter,
+        notes: MergerReporter,
         clock: Clock,
     ) -> None:
         self._board, self._forge, self._repository, self._base = board, forge, repository, base
@@ -123,11 +123,11 @@ class PullWatcher:
             await self._warnings.record(queue)
         except Unavailable as error:
             if not self._is_cluster_away:
-                self._notes.say(f"pull requests are not followed now: {error}")
+                self._notes.notify(f"pull requests are not followed now: {error}")
             self._is_cluster_away = True
             return False
         if has_recovered or self._is_cluster_away:
-            self._notes.say("pull requests are followed again")
+            self._notes.notify("pull requests are followed again")
         self._is_cluster_away = False
         return has_recovered
 
@@ -177,7 +177,7 @@ class PullWatcher:
             self._warnings.warn(MergeWarning(Problem.PULL_REQUEST_ERROR, why, task=name))
         else:
             if self._failed.pop(number, None) and self._warnings.clear(Problem.PULL_REQUEST_ERROR, name):
-                self._notes.say(f"the pull request of {name} is followed again")
+                self._notes.notify(f"the pull request of {name} is followed again")
 
     # --- requests that the log does not know --------------------------------------------------------------------------
 
@@ -258,7 +258,7 @@ class PullWatcher:
             case _:
                 is_taken = await self._log.take(name, task, self._forge.kind, action)
                 if is_taken and (told := decision.told(name, action, pull)):
-                    self._notes.news(told)
+                    self._notes.report_event(told)
         return True
 
     async def _close(self, name: str, task: BoardTask, pull: Pull) -> None:
@@ -268,7 +268,7 @@ class PullWatcher:
         if task.state == TaskState.MERGED:
             why = f"the base branch already has the work on {name}"
             await self._merges.delete_branches(name, [task.pull_request.pushed, task.commit])
-        self._notes.say(f"{why}, so its pull request is closed: {pull.url}")
+        self._notes.notify(f"{why}, so its pull request is closed: {pull.url}")
 
     async def _report_if_on_base_branch(self, name: str, task: BoardTask) -> bool:
         """Whether the base branch has the change of a closed request. Bots such as bors push a squash, and close."""

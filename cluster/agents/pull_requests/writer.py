@@ -8,8 +8,8 @@ from cluster.agents.forges.interface import Forge
 from cluster.agents.git.user_commits import SigningFailed
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import MergeRepository, TrialMerge
-from cluster.agents.merging.log import Snapshot
-from cluster.agents.merging.messages import Landing, Messages
+from cluster.agents.merging.log import QueueSnapshot
+from cluster.agents.merging.messages import BatchItem, MergeMessageWriter
 from cluster.agents.policy.commits.change_trailer import ChangeName
 from cluster.agents.policy.commits.delivery_trailer import trailer_in, with_trailer
 from cluster.agents.policy.commits.model import Change
@@ -40,28 +40,28 @@ class Written(NamedTuple):
 class PullWriter:
     """Writes for one helper. It moves no branch."""
 
-    def __init__(self, forge: Forge, repository: MergeRepository, messages: Messages) -> None:
+    def __init__(self, forge: Forge, repository: MergeRepository, messages: MergeMessageWriter) -> None:
         self._forge, self._repository, self._messages = forge, repository, messages
         self._commits = repository.pull_commits
 
-    async def evidence(self, landing: Landing, check: Check, target: Target, parent: str) -> Evidence:
+    async def evidence(self, landing: BatchItem, check: Check, target: Target, parent: str) -> Evidence:
         """What a pull request shows of the review and the check of its submission, which was applied to ``parent``.
 
         Raises:
             Unavailable: no node answered in time.
         """
-        receipt = await self._messages.message([landing], 0, parent, check, target.rules)
-        names = {who: self._messages.name_of(who) for who in landing.task.verdicts}
+        receipt = await self._messages.write_message([landing], 0, parent, check, target.rules)
+        names = {who: self._messages.principal_name(who) for who in landing.task.verdicts}
         return Evidence(names, target.tip, without_secrets(target.rules.check) or None, receipt)
 
-    async def signed_merge(self, landing: Landing, check: Check, target: Target, head: str) -> SignedMerge:
+    async def signed_merge(self, landing: BatchItem, check: Check, target: Target, head: str) -> SignedMerge:
         """The message for the merge of a pull request's commit ``head`` into the base branch. Raises Unavailable."""
-        landing = landing._replace(carried=None if head == landing.task.commit else head)
+        landing = landing._replace(rebased_commit=None if head == landing.task.commit else head)
         return SignedMerge(
-            target.tip, head, await self._messages.message([landing], 0, target.tip, check, target.rules)
+            target.tip, head, await self._messages.write_message([landing], 0, target.tip, check, target.rules)
         )
 
-    async def write(self, snapshot: Snapshot, target: Target, trial: Trial, evidence: Evidence) -> Written:
+    async def write(self, snapshot: QueueSnapshot, target: Target, trial: Trial, evidence: Evidence) -> Written:
         """The commits that a trial has found, with receipts, so that CI finds those when it sees the commits.
 
         Raises:
@@ -93,7 +93,14 @@ class PullWriter:
         return delivery.signing(rule, settings)
 
     async def _write(
-        self, snapshot: Snapshot, target: Target, trial: Trial, update: Append | Rewrite, message: str, *, sign: bool
+        self,
+        snapshot: QueueSnapshot,
+        target: Target,
+        trial: Trial,
+        update: Append | Rewrite,
+        message: str,
+        *,
+        sign: bool,
     ) -> tuple[Written, str]:
         """Also returns the parent of the task's commit."""
         name = ChangeName.of(trial.branch.task, snapshot.waiting[trial.branch.task].commit)
@@ -116,7 +123,7 @@ class PullWriter:
         change_id = await self._repository.compute_change_id(Change(parent, result.commit))
         return await self._commits.write(result.tree, parent, with_trailer(message, name, change_id), sign=sign)
 
-    async def _include(self, snapshot: Snapshot, included: Included, parent: str, *, sign: bool) -> str:
+    async def _include(self, snapshot: QueueSnapshot, included: Included, parent: str, *, sign: bool) -> str:
         """The commit for a dependency. If its context differs here, its receipt gets that id too."""
         name, repository = included.work.task, self._repository
         task, (head,) = snapshot.board.tasks[name], await repository.read_commits([included.work.head])
@@ -128,7 +135,7 @@ class PullWriter:
             included.change
         ):
             await self._commits.extend_receipt(
-                name, submission, change, await self._messages.signer(), self._messages.sign
+                name, submission, change, await self._messages.read_signer_chain(), self._messages.sign
             )
         return commit
 
@@ -136,7 +143,7 @@ class PullWriter:
         (original,) = await self._repository.read_commits([copy.original])
         return await self._commits.write(copy.result.tree, parent, original.message, sign=sign, author_of=original.id)
 
-    async def _message(self, snapshot: Snapshot, target: Target, trial: Trial, evidence: Evidence) -> str:
+    async def _message(self, snapshot: QueueSnapshot, target: Target, trial: Trial, evidence: Evidence) -> str:
         """As `swoosh take` chooses it. If the hooks accept none, that of the submission, which has passed them."""
         name, repository = trial.branch.task, self._repository
         task, (source,) = snapshot.waiting[name], await repository.read_commits([trial.change.after])

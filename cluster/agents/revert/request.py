@@ -1,4 +1,4 @@
-"""Reverts a task in the user's repository, for the commands and the page alike."""
+"""Reverts a task in the user's repository. The commands and the page both use this module."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.text import scanner
-from cluster.agents.revert.reverter import Reverted, Reverter
+from cluster.agents.revert.reverter import Reverter, RevertResult
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.sandbox import choose
 from cluster.runtime.clock import Clock
@@ -22,11 +22,11 @@ _NO_SANDBOX = (
 
 
 async def revert_task(
-    home: Home, board: Board, clock: Clock, task: str, reason: str, say: Callable[[str], None]
-) -> Reverted:
-    """``Reverter.revert`` with the board's key. A secret in the reason is replaced, as in every action."""
+    home: Home, board: Board, clock: Clock, task: str, reason: str, notify: Callable[[str], None]
+) -> RevertResult:
+    """Revert a task in the name of the board's key. As in every action, secrets in the reason are replaced first."""
     if (redacted := scanner().redact_text(reason)) != reason:
-        say(SECRET_REMOVED)
-    workspaces = Workspaces(home, clock, await choose(None, SandboxMode.PROTECT, lambda _: say(_NO_SANDBOX)))
+        notify(SECRET_REMOVED)
+    workspaces = Workspaces(home, clock, await choose(None, SandboxMode.PROTECT, lambda _: notify(_NO_SANDBOX)))
     reverter = Reverter(board, board.client.principal, GitMergeRepository(home, clock), workspaces)
-    return await reverter.revert(task, redacted, say)
+    return await reverter.revert(task, redacted, notify)

@@ -1,7 +1,8 @@
-"""Takes a merged task back through the merge queue, so that the revert is checked and gets a receipt.
+"""Reverts a merged task through the merge queue, so that the revert is checked and gets a receipt.
 
-The revert is a task of its own, which the user's key claims, submits and approves. Each step goes on from what the
-board says, so the command can be repeated. If it is killed, its lease ends and an agent does the task instead.
+The revert is a separate task, which the user's key claims, submits and approves. Each step continues from the current
+state of the board, so the command can be repeated. If it is killed, its lease expires and an agent does the task
+instead.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import msgspec
 from cluster.agents.git.command import author_variables, git
 from cluster.agents.interfaces import AgentIdentity, GateRefusal
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
-from cluster.agents.merging.trial_merges import TrialMerges
+from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.policy.commits.model import Commit
 from cluster.agents.policy.merging.target import TARGET, began_on, position_of, start_branches
 from cluster.agents.policy.refusals import why_not
@@ -34,11 +35,11 @@ from swoosh.state import BoardTask, TaskRules, TaskState
 LEASE_SECONDS = 120.0
 """The commit exists before the task is claimed, so the lease only has to cover a push."""
 _COMMITS_MAX = 200
-"""More commits than a submission has."""
+"""The limit for reading history. It is more commits than any submission has."""
 
 
 class RevertState(StrEnum):
-    """Where a revert stands when the command ends."""
+    """The state of a revert when the command ends."""
 
     QUEUED = "queued"
     MERGED = "merged"
@@ -46,23 +47,23 @@ class RevertState(StrEnum):
     NOT_NEEDED = "not_needed"
 
 
-class Reverted(NamedTuple):
-    """What has come of the command: the task that reverts, if there is one, and a sentence for the user."""
+class RevertResult(NamedTuple):
+    """The result of a revert: its state, the id of the reverting task if there is one, and a message for the user."""
 
     state: RevertState
     task: str | None
     message: str
 
 
-class _Changes(NamedTuple):
+class _CommitRange(NamedTuple):
     """The commits before and after the work of a task."""
 
     before: str
     after: str
 
 
-class _NotClean(Exception):
-    """The revert needs an agent, for the reason given."""
+class _NeedsAgent(Exception):
+    """The revert cannot be made automatically, and needs an agent. The message says why."""
 
 
 class Reverter:
@@ -72,101 +73,121 @@ class Reverter:
         self._board, self._principal, self._repository, self._workspaces = board, principal, repository, workspaces
         self._submissions = GitRepository(workspaces)
 
-    async def revert(self, name: str, reason: str, say: Callable[[str], None]) -> Reverted:
-        """Put the revert of a task into the merge queue, or else leave it to agents. ``say`` receives warnings.
+    async def revert(self, name: str, reason: str, notify: Callable[[str], None]) -> RevertResult:
+        """Put the revert of a task into the merge queue, or else leave it to agents. ``notify`` receives warnings.
 
         Raises:
-            ValueError: the task cannot be reverted, or the cluster has refused a step; the text says what to do.
+            ValueError: the task cannot be reverted, or the cluster has refused a step. The message says what to do.
             RepositoryError: git failed.
         """
-        seen = await self._board.read()
-        _check_merged(name, seen)
-        own = policy.revert_id(name, seen.tasks)
-        earlier = seen.tasks.get(own)
+        current = await self._board.read()
+        _require_merged(name, current)
+        revert_id = policy.revert_id(name, current.tasks)
+        earlier = current.tasks.get(revert_id)
         if earlier is None or not earlier.is_finished:
-            for warning in policy.warnings(name, seen.tasks):
-                say(warning)
+            for warning in policy.warnings(name, current.tasks):
+                notify(warning)
         if earlier and earlier.state == TaskState.MERGED:
-            return Reverted(RevertState.MERGED, own, f"{name} is already reverted, by task {own}.")
-        result = await self._submit(name, own, seen, reason) if earlier is None or self._is_free(earlier) else None
-        return result or await self._approve(name, own)
+            return RevertResult(RevertState.MERGED, revert_id, f"{name} is already reverted, by task {revert_id}.")
+        result = (
+            await self._submit(name, revert_id, current, reason)
+            if earlier is None or self._can_submit_for(earlier)
+            else None
+        )
+        return result or await self._approve(name, revert_id)
 
-    def _is_free(self, revert: BoardTask) -> bool:
-        """Whether the command may make a submission for an existing revert."""
+    def _can_submit_for(self, revert: BoardTask) -> bool:
+        """Return whether the command may make the submission for a revert task that already exists."""
         if revert.state == TaskState.CLAIMED:
             return revert.owner == self._principal
         return revert.state in (TaskState.OPEN, TaskState.DROPPED)
 
-    async def _submit(self, name: str, own: str, seen: Seen, reason: str) -> Reverted | None:
-        """Make the commit and hand it in. Returns what has happened instead, if there is none."""
-        task, earlier = seen.tasks[name], seen.tasks.get(own)
-        rules = msgspec.structs.replace(seen.rules, target=seen.rules.target or TARGET)
-        tip, changes = await self._tip(name, task, rules), await self._changes(name, task)
+    async def _submit(self, name: str, revert_id: str, current: Seen, reason: str) -> RevertResult | None:
+        """Make the revert commit, submit it, and return None.
+
+        If nothing is submitted, return a result that says why.
+        """
+        task, earlier = current.tasks[name], current.tasks.get(revert_id)
+        rules = msgspec.structs.replace(current.rules, target=current.rules.target or TARGET)
+        tip, changes = await self._read_target_tip(name, task, rules), await self._find_commit_range(name, task)
         title, text = policy.title_for(task), policy.text_for(name, task, changes, reason)
-        new = {"id": own, "title": title, "text": text, "source": policy.source_for(name, task)}
-        steps = [] if earlier else [self._draft("TASKS_ADDED", tasks=[new])]
+        new = {"id": revert_id, "title": title, "text": text, "source": policy.source_for(name, task)}
+        steps = [] if earlier else [self._draft_step("TASKS_ADDED", tasks=[new])]
         if earlier and earlier.state == TaskState.DROPPED:
-            steps.append(self._draft("TASK_REOPENED", task=own, reason="the revert is wanted after all"))
+            steps.append(self._draft_step("TASK_REOPENED", task=revert_id, reason="the revert is wanted after all"))
         author = (await self._board.names()).get(self._principal, "operator")
         try:
             if changes is None:
-                raise _NotClean("its commits cannot be distinguished from others on the target")
-            message = f"{title}\n\nThis reverts task {name}, merged in {task.merged}.\n\nTask: {own}\n"
-            commit = await self._commit(tip, changes, message, author, rules)
+                raise _NeedsAgent("its commits cannot be distinguished from others on the target")
+            message = f"{title}\n\nThis reverts task {name}, merged in {task.merged}.\n\nTask: {revert_id}\n"
+            commit = await self._write_revert_commit(tip, changes, message, author, rules)
             if commit is None:
-                return await self._not_needed(name, own, earlier)
+                return await self._drop_unneeded_revert(name, revert_id, earlier)
             saved = await self._submissions.adopt(commit, rules)
-            submission = await self._submissions.gate(AgentIdentity(author, author), own, saved, title, rules)
+            submission = await self._submissions.gate(AgentIdentity(author, author), revert_id, saved, title, rules)
             if isinstance(submission, GateRefusal):
-                raise _NotClean(f"the submission gate refuses the revert: {' '.join(submission.reasons)}")
-        except _NotClean as why:
-            await self._take(steps)
-            told = f"{name} cannot be reverted automatically, because {why}. Task {own} is open for an agent."
-            return Reverted(RevertState.LEFT_TO_AGENTS, own, told)
-        if not earlier or earlier.state != TaskState.CLAIMED:  # in one log entry, so that no agent gets between
-            steps.append(self._draft("TASK_CLAIMED", task=own, agent=author, lease_ms=int(LEASE_SECONDS * 1000)))
-        await self._take(steps)
-        branch = await self._submissions.publish(own, saved, submission, owner=True)
-        _require(await self._board.done(own, commit=submission.commit, branch=branch or "", note=submission.size))
+                raise _NeedsAgent(f"the submission gate refuses the revert: {' '.join(submission.reasons)}")
+        except _NeedsAgent as error:
+            await self._propose_together(steps)
+            message_text = (
+                f"{name} cannot be reverted automatically, because {error}. Task {revert_id} is open for an agent."
+            )
+            return RevertResult(RevertState.LEFT_TO_AGENTS, revert_id, message_text)
+        # Add and claim the task in one log entry, so that no agent can claim it in between.
+        if not earlier or earlier.state != TaskState.CLAIMED:
+            steps.append(
+                self._draft_step("TASK_CLAIMED", task=revert_id, agent=author, lease_ms=int(LEASE_SECONDS * 1000))
+            )
+        await self._propose_together(steps)
+        branch = await self._submissions.publish(revert_id, saved, submission, owner=True)
+        _require_accepted(
+            await self._board.done(revert_id, commit=submission.commit, branch=branch or "", note=submission.size)
+        )
         return None
 
-    async def _not_needed(self, name: str, own: str, earlier: BoardTask | None) -> Reverted:
+    async def _drop_unneeded_revert(self, name: str, revert_id: str, earlier: BoardTask | None) -> RevertResult:
         if earlier and not earlier.is_finished:
-            _require(await self._board.drop(own, "there is nothing to revert"))
-        told = f"There is nothing to revert: the merge of {name} changed no file, or its changes are already undone."
-        return Reverted(RevertState.NOT_NEEDED, None, told)
+            _require_accepted(await self._board.drop(revert_id, "there is nothing to revert"))
+        message_text = (
+            f"There is nothing to revert: the merge of {name} changed no file, or its changes are already undone."
+        )
+        return RevertResult(RevertState.NOT_NEEDED, None, message_text)
 
-    async def _approve(self, name: str, own: str) -> Reverted:
-        """Approve the user's own submission. That of an agent needs a review like any other."""
+    async def _approve(self, name: str, revert_id: str) -> RevertResult:
+        """Approve the revert if the user has submitted it. An agent's submission needs a review like any other."""
         board = await self._board.read()
-        revert = board.tasks[own]
+        revert = board.tasks[revert_id]
         if revert.state == TaskState.DONE and revert.owner == self._principal:
-            outcome = await self._board.judge(own, revert.commit, "approve")
-            revert = (await self._board.read()).tasks[own]
+            outcome = await self._board.judge(revert_id, revert.commit, "approve")
+            revert = (await self._board.read()).tasks[revert_id]
             if revert.state == TaskState.DONE:  # else a reviewer may have been faster
-                _require(outcome)
+                _require_accepted(outcome)
         if revert.state == TaskState.MERGED:
-            return Reverted(RevertState.MERGED, own, f"{name} is reverted, by task {own}.")
+            return RevertResult(RevertState.MERGED, revert_id, f"{name} is reverted, by task {revert_id}.")
         if revert.state == TaskState.ACCEPTED:
             then = "gets a pull request" if board.rules.delivery else "is merged"
-            told = f"Task {own} reverts {name}. It {then} once it has passed the check; see `swoosh queue`."
-            return Reverted(RevertState.QUEUED, own, told)
-        told = f"Task {own} is to revert {name}, and is {revert.state}; see `swoosh task show {own}`."
-        return Reverted(RevertState.LEFT_TO_AGENTS, own, told)
+            message_text = (
+                f"Task {revert_id} reverts {name}. It {then} once it has passed the check; see `swoosh queue`."
+            )
+            return RevertResult(RevertState.QUEUED, revert_id, message_text)
+        message_text = (
+            f"Task {revert_id} is to revert {name}, and is {revert.state}; see `swoosh task show {revert_id}`."
+        )
+        return RevertResult(RevertState.LEFT_TO_AGENTS, revert_id, message_text)
 
-    def _draft(self, transition: str, **inputs: object) -> Draft:
+    def _draft_step(self, transition: str, **inputs: object) -> Draft:
         return Draft(transition, inputs, self._board.project)
 
-    async def _take(self, steps: list[Draft]) -> None:
-        """Take these steps in one log entry, whatever else has happened on the board since it was read."""
+    async def _propose_together(self, steps: list[Draft]) -> None:
+        """Propose these steps as one log entry, whatever else has happened on the board since it was read."""
         if steps:
             for outcome in await self._board.client.batch([replace(steps[0], decided_on=GENESIS), *steps[1:]]):
-                _require(outcome)
+                _require_accepted(outcome)
 
     # --- git ----------------------------------------------------------------------------------------------------------
 
-    async def _tip(self, name: str, task: BoardTask, rules: TaskRules) -> str:
-        """The target's newest commit, which must have the task's merge or the user's copy of its work."""
+    async def _read_target_tip(self, name: str, task: BoardTask, rules: TaskRules) -> str:
+        """Return the target's newest commit. It must contain the task's merge, or the user's copy of its work."""
         repository, branch = self._repository, [*start_branches(rules), rules.target][0]
         tip = (await repository.tips(branch)).get(branch)
         if (
@@ -180,62 +201,72 @@ class Reverter:
             )
         return tip
 
-    async def _changes(self, name: str, task: BoardTask) -> _Changes | None:
-        """Where the work of a task is in the target's history; None if that cannot be told."""
+    async def _find_commit_range(self, name: str, task: BoardTask) -> _CommitRange | None:
+        """Return the range of the target's history that has a task's work, or None if it cannot be determined."""
         repository = self._repository
         if shares_its_merge(task):
             work = delivered_work(name, task)
             return (
-                _Changes(work.base, work.head) if work.base and await repository.fetch_if_missing(work.head) else None
+                _CommitRange(work.base, work.head)
+                if work.base and await repository.fetch_if_missing(work.head)
+                else None
             )
         (merge,) = await repository.history(task.merged, most=1)
         if not merge.parents:
             return None
-        is_here = await repository.fetch_if_missing(task.commit)
-        if is_here and await repository.contains(task.merged, task.commit):
+        has_submission = await repository.fetch_if_missing(task.commit)
+        if has_submission and await repository.contains(task.merged, task.commit):
             if len(merge.parents) > 1 and not await repository.contains(merge.parents[0], task.commit):
-                return _Changes(merge.parents[0], merge.id)
-            return await self._own_commits(name, task)  # a fast-forward, or it was on the target before its merge
+                return _CommitRange(merge.parents[0], merge.id)
+            return await self._find_submitted_commits(
+                name, task
+            )  # a fast-forward, or it was on the target before its merge
         if len(merge.parents) > 1:
-            return _Changes(merge.parents[0], merge.id)
-        return await self._copied_commits(task, merge) if is_here else None
+            return _CommitRange(merge.parents[0], merge.id)
+        return await self._find_copied_commits(task, merge) if has_submission else None
 
-    async def _copied_commits(self, task: BoardTask, last: Commit) -> _Changes | None:
-        """The commits that a forge has made of a submission by a squash or a rebase, up to the ``last`` one."""
+    async def _find_copied_commits(self, task: BoardTask, last: Commit) -> _CommitRange | None:
+        """Return the range of commits, ending at ``last``, that a forge has made by squashing or rebasing a
+        submission.
+        """
         submitted = _subjects(await self._repository.history(task.commit, without=[last.id], most=_COMMITS_MAX))
         since = await self._repository.history(last.id, without=[task.commit], most=_COMMITS_MAX)
         copies = since[-len(submitted) :]
         if _subjects(copies) == submitted and copies[0].parents:
-            return _Changes(copies[0].parents[0], last.id)
+            return _CommitRange(copies[0].parents[0], last.id)
         is_squashed = set(submitted).isdisjoint(_subjects(since[:-1]))  # else rebased, with commits of other people
-        return _Changes(last.parents[0], last.id) if is_squashed else None
+        return _CommitRange(last.parents[0], last.id) if is_squashed else None
 
-    async def _own_commits(self, name: str, task: BoardTask) -> _Changes | None:
-        """The commits of the submission: those since its attempt began, or else those that name the task."""
+    async def _find_submitted_commits(self, name: str, task: BoardTask) -> _CommitRange | None:
+        """Return the range of a submission's commits: those since its attempt began, or else those naming the task."""
         if (base := began_on(task)) and await self._repository.fetch_if_missing(base):
-            return _Changes(await git(self._workspaces.home.git_folder, "merge-base", base, task.commit), task.commit)
+            return _CommitRange(
+                await git(self._workspaces.home.git_folder, "merge-base", base, task.commit), task.commit
+            )
         for commit in reversed(await self._repository.history(task.commit, most=_COMMITS_MAX)):
             if f"Task: {name}" not in commit.message.splitlines() or len(commit.parents) > 1:
-                return None if commit.id == task.commit else _Changes(commit.id, task.commit)
+                return None if commit.id == task.commit else _CommitRange(commit.id, task.commit)
         return None
 
-    async def _commit(self, tip: str, changes: _Changes, message: str, author: str, rules: TaskRules) -> str | None:
-        """A commit on ``tip`` that undoes the changes; None if that would change no file.
+    async def _write_revert_commit(
+        self, tip: str, changes: _CommitRange, message: str, author: str, rules: TaskRules
+    ) -> str | None:
+        """Write a commit on ``tip`` that undoes the changes. Return None if that would change no file.
 
         Raises:
-            _NotClean: later changes are in the way.
+            _NeedsAgent: the revert conflicts with later changes.
         """
-        async with TrialMerges(self._workspaces) as merges:
+        async with TrialMerger(self._workspaces) as merges:
             undone = await merges.apply(tip, changes.after, changes.before, rules, runs_tools=True)
         if isinstance(undone, MergeConflict):
-            raise _NotClean(f"later work has changed the same lines in {named_files(undone.files)}")
+            raise _NeedsAgent(f"later work has changed the same lines in {named_files(undone.files)}")
         if undone.tree == await self._repository.tree(tip):
             return None
-        words = ("commit-tree", undone.tree, "-p", tip)
-        return await git(self._workspaces.home.git_folder, *words, send=message, **author_variables(author))
+        arguments = ("commit-tree", undone.tree, "-p", tip)
+        return await git(self._workspaces.home.git_folder, *arguments, send=message, **author_variables(author))
 
 
-def _check_merged(name: str, board: Seen) -> None:
+def _require_merged(name: str, board: Seen) -> None:
     if name not in board.tasks:
         raise ValueError(f"there is no task {name}; `swoosh tasks --all` lists them")
     task = board.tasks[name]
@@ -251,6 +282,6 @@ def _subjects(commits: list[Commit]) -> list[str]:
     return [each.subject for each in commits]
 
 
-def _require(outcome: Outcome) -> None:
+def _require_accepted(outcome: Outcome) -> None:
     if not isinstance(outcome, Accepted):
         raise ValueError(why_not(outcome))

@@ -20,9 +20,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial, reduce
 
-from cluster.agents.evidence.examiner import Examiner, Failed, Work
+from cluster.agents.evidence.examiner import ExaminationFailure, ExaminedWork, Examiner
 from cluster.agents.evidence.policy import conclusions
-from cluster.agents.evidence.policy.diff import Diff
+from cluster.agents.evidence.policy.diff import ClassifiedDiff
 from cluster.agents.git.remote import ContentRefused, NotPushed, PushWithheld
 from cluster.agents.interfaces import (
     AgentIdentity,
@@ -281,26 +281,32 @@ class Attempt:
             lambda: self._repository.gate(self._agent, self.name, saved, title, self.board.rules, pushed, body)
         )
 
-    def work(self, saved: SavedWork, submission: Submission) -> Work:
+    def work(self, saved: SavedWork, submission: Submission) -> ExaminedWork:
         """What is to be tested, by the newest rules and acceptance command."""
         board = self._connection.latest.board
-        diff, acceptance = Diff(submission.files, board.rules), board.tasks[self.name].acceptance or None
-        return Work(submission.base or saved.base, submission.commit or saved.base, diff, board.rules, acceptance)
+        diff, acceptance = ClassifiedDiff(submission.files, board.rules), board.tasks[self.name].acceptance or None
+        return ExaminedWork(
+            submission.base or saved.base, submission.commit or saved.base, diff, board.rules, acceptance
+        )
 
-    async def test(self, examiner: Examiner, saved: SavedWork, submission: Submission) -> Submission | Failed:
+    async def test(
+        self, examiner: Examiner, saved: SavedWork, submission: Submission
+    ) -> Submission | ExaminationFailure:
         """The submission with its evidence, unless it fails the check or its acceptance command."""
         work = self.work(saved, submission)
         results = await examiner.examine(work)
-        if isinstance(results, Failed):
+        if isinstance(results, ExaminationFailure):
             return results
-        own = conclusions.of_attempt(self.summary, self.denied, self._ignored_sources(saved, work.diff.paths))
-        evidence = conclusions.conclude(self._connection.latest.board.tasks[self.name], work.diff, results, own)
+        own = conclusions.find_attempt_findings(
+            self.summary, self.denied, self._ignored_sources(saved, work.diff.paths)
+        )
+        evidence = conclusions.build_evidence(self._connection.latest.board.tasks[self.name], work.diff, results, own)
         return replace(submission, holds=notes((*evidence.holds, *submission.holds)), evidence=evidence)
 
     def explained(self, reason: str, saved: SavedWork, submission: Submission | None = None) -> str:
         """The reason for a failure, and what may have caused it: ignored sources and denied commands."""
         ignored = self._ignored_sources(saved, self.work(saved, submission).diff.paths) if submission else saved.ignored
-        found = conclusions.of_attempt("", self.denied, ignored)
+        found = conclusions.find_attempt_findings("", self.denied, ignored)
         lines = [reason, *(f"Note that {sentence(each, 3)}" for each in found)]
         if self.denied:  # the next agent reads this too
             lines.append(f"For the user: {how_to_allow(is_untrusted(self.task, self.board.tasks))}")

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from cluster.agents import names
 from cluster.agents.connecting import open_client
-from cluster.agents.evidence.checker import GitChecker
+from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home
@@ -74,7 +74,7 @@ async def run_agents(
     ).default_branch()  # at work, agents would wait for a remote that does not exist
     workspaces = Workspaces(home, clock, sandbox)
     repository = GitRepository(workspaces)
-    examiner = Examiner(GitChecker(workspaces, options.check_seconds), options.evidence)
+    examiner = Examiner(GitEvidenceChecker(workspaces, options.check_seconds), options.evidence)
     reserve = partial(_reserve, home.folder / "reviews")
     coding_agents = {team.launcher.name for team in teams if team.launcher.adapter.account(home.top)}
     memory = Memory(options.memory, coding_agents, home.folder / "memory.json")

@@ -16,7 +16,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
-from cluster.agents.evidence.examiner import Failed
+from cluster.agents.evidence.examiner import ExaminationFailure
 from cluster.agents.git.remote import ContentRefused
 from cluster.agents.interfaces import (
     NO_CHANGE,
@@ -224,14 +224,14 @@ class Worker(Agent):
             return outcomes.failure("\n".join(inspected.reasons))
         examiner = self.pool.examiner
         may_resolve = len(attempt.earlier_bases) < CONFLICTS_MAX and self._may_run_again(attempt)
-        if may_resolve and await examiner.conflicts(attempt.work(saved, inspected)):
+        if may_resolve and await examiner.find_conflicts(attempt.work(saved, inspected)):
             return await self._move_to_target(attempt, saved)
         self.show(Activity.WORKING, attempt.name, "tests its work")
-        if examiner.runs_the_check(attempt.work(saved, inspected)):
+        if examiner.will_run_check(attempt.work(saved, inspected)):
             self.say(f"tests its work on {attempt.name}")
         testing = attempt.test(examiner, saved, inspected)
         tested = await supervise(self.pool.clock, testing, partial(self._check_claim, attempt))
-        if isinstance(tested, Failed):
+        if isinstance(tested, ExaminationFailure):
             return await self._send_back(attempt, saved, attempt.explained(tested.reason, saved, inspected))
         if is_unchanged:
             return _Submitted(tested, await attempt.publish(saved), attempt.summary, UNCHANGED + saved.base)

@@ -1,7 +1,7 @@
-"""The branch that gets the work, and its checkout. Nothing else in `swoosh take` changes either.
+"""Updates the branch that receives the work, and its checkout. No other part of `swoosh take` changes either.
 
-One fast-forward does that, when all commits exist. Git runs in a session of its own, so it finishes also if SWOOSH is
-killed. In case git itself fails or is killed between two files, a journal says which files to restore.
+The update is a single fast-forward, made once all commits exist. Git runs in its own session, so it finishes even if
+SWOOSH is killed. In case git itself fails or is killed between two files, a journal records which files to restore.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from cluster.runtime.durable import new_file
 
 _HEADS = "refs/heads/"
 _NO_HOOKS = ("-c", f"core.hooksPath={os.devnull}")
-"""A hook such as post-merge would run the agents' files outside the sandbox."""
+"""Options that turn hooks off, since a hook such as post-merge would run the agents' files outside the sandbox."""
 _IN_PROGRESS = {
     "rebase-merge": "rebase",
     "rebase-apply/applying": "am",
@@ -32,7 +32,7 @@ _IN_PROGRESS = {
     "CHERRY_PICK_HEAD": "cherry-pick",
     "sequencer": "cherry-pick",
 }
-_OR_BRANCH = "or take the work onto a new branch with --branch NAME"
+_NEW_BRANCH_ADVICE = "or take the work onto a new branch with --branch NAME"
 
 
 class CheckoutUnfinished(RepositoryError):
@@ -40,8 +40,10 @@ class CheckoutUnfinished(RepositoryError):
 
 
 @dataclass(frozen=True, slots=True)
-class Destination:
-    """The ``branch`` that is checked out at the commit ``start``, or a new one that will begin there."""
+class DestinationBranch:
+    """The branch that receives the work: the one checked out at the commit ``start``, or a new one that
+    starts there.
+    """
 
     home: Home
     branch: str
@@ -50,10 +52,10 @@ class Destination:
 
     @classmethod
     async def find(cls, home: Home, new_branch: str | None) -> Self:
-        """The present branch, or a new one.
+        """Return the checked-out branch as the destination, or a new branch if ``new_branch`` names one.
 
         Raises:
-            ValueError: the work cannot go there; the text says what to do.
+            ValueError: the work cannot go there. The message says what to do.
         """
         git = Git(home.top)
         folder = await git.find_git_folder()
@@ -66,7 +68,7 @@ class Destination:
         if start is None:
             raise ValueError("your branch has no commit yet; switch to the one on which the agents began")
         if not branch:
-            raise ValueError(f"you are on no branch; switch to one, {_OR_BRANCH}")
+            raise ValueError(f"you are on no branch; switch to one, {_NEW_BRANCH_ADVICE}")
         if branch.startswith("swoosh/"):
             raise ValueError(f"{branch} is a name for SWOOSH's own branches; use a branch of yours")
         if new_branch and ("@{" in branch or not await git.succeeds("check-ref-format", "--branch", branch)):
@@ -77,43 +79,44 @@ class Destination:
 
     @property
     def undo_command(self) -> str:
-        """What undoes ``move_to``."""
+        """The git command with which the user can undo ``move_to``."""
         if self.is_new:
             return f"git branch -D {shlex.quote(self.branch)}"
-        return f"git reset {'--keep' if self._has_files else '--soft'} {self.start[:12]}"
+        return f"git reset {'--keep' if self._has_working_tree else '--soft'} {self.start[:12]}"
 
     @property
-    def _has_files(self) -> bool:
+    def _has_working_tree(self) -> bool:
         return not self.is_new and self.home.top != self.home.git_folder
 
     async def require_ready(self, commit: str) -> None:
-        """Raise a ValueError unless the branch can move to ``commit`` without harm to anything of the user's."""
+        """Raise a ValueError unless the branch can move to ``commit`` without harming the user's files or commits."""
         if self.is_new:
             return
         if await self.find(self.home, None) != self:
             raise ValueError("you have committed or switched branches meanwhile; run the command again")
-        if not self._has_files:
+        if not self._has_working_tree:
             return
         git = Git(self.home.top)
         if (lock := await git.find_git_folder() / "index.lock").exists():
             raise ValueError(f"another git command is running; wait for it, or if it has crashed, delete {lock}")
-        words = ("status", "--porcelain", "-z", "--no-renames", "--untracked-files=no", "--ignore-submodules=dirty")
-        if changed := [each[3:] for each in await git.read_entries("--no-optional-locks", *words)]:
+        arguments = ("status", "--porcelain", "-z", "--no-renames", "--untracked-files=no", "--ignore-submodules=dirty")
+        if changed := [each[3:] for each in await git.read_entries("--no-optional-locks", *arguments)]:
             raise ValueError(
-                f"you have uncommitted changes in {named_files(changed)}; commit or stash them, {_OR_BRANCH}"
+                f"you have uncommitted changes in {named_files(changed)}; commit or stash them, {_NEW_BRANCH_ADVICE}"
             )
-        added, deleted = [await _paths(git, self.start, commit, kind) for kind in "AD"]
+        added, deleted = [await _list_changed_paths(git, self.start, commit, kind) for kind in "AD"]
         emptied = {str(folder) for path in deleted for folder in Path(path).parents}
-        if taken := sorted(path for path in added - emptied if os.path.lexists(self.home.top / path)):
+        if occupied := sorted(path for path in added - emptied if os.path.lexists(self.home.top / path)):
             raise ValueError(
-                f"the work would overwrite files that git does not track: {named_files(taken)}; move them, {_OR_BRANCH}"
+                f"the work would overwrite files that git does not track: {named_files(occupied)}; "
+                f"move them, {_NEW_BRANCH_ADVICE}"
             )
 
     async def move_to(self, commit: str) -> None:
-        """Fast-forward the branch with its files, or create it. Once this has begun, Ctrl-C no longer stops it.
+        """Fast-forward the branch and its files, or create the branch. Once this has begun, Ctrl-C does not stop it.
 
         Raises:
-            GitError: it failed, and all is as before.
+            GitError: it failed, and nothing has changed.
             CheckoutUnfinished: it failed, and the next run has to restore files.
         """
         moving = asyncio.ensure_future(self._move(commit))
@@ -124,11 +127,11 @@ class Destination:
 
     async def _move(self, commit: str) -> None:
         git = Git(self.home.top)
-        if not self._has_files:
+        if not self._has_working_tree:
             old = "" if self.is_new else self.start
             await git(*_NO_HOOKS, "update-ref", "-m", "swoosh take", _HEADS + self.branch, commit, old)
             return
-        with new_file(await _journal(git)) as draft:
+        with new_file(await _journal_path(git)) as draft:
             draft.write_text(f"{self.start} {commit}\n")
         options = ("--quiet", "--ff-only", "--no-squash", "--no-autostash", "--no-overwrite-ignore")
         try:
@@ -138,19 +141,19 @@ class Destination:
 
 
 async def restore_checkout(home: Home) -> bool:
-    """Undo a fast-forward that git has not finished. Returns whether there was one.
+    """Undo a fast-forward that git has not finished. Return whether there was one.
 
     Raises:
-        CheckoutUnfinished: that is not possible now.
+        CheckoutUnfinished: the files cannot be restored now.
     """
     git = Git(home.top)
-    if not (journal := await _journal(git)).exists():
+    if not (journal := await _journal_path(git)).exists():
         return False
     start, commit = journal.read_text().split()
     is_unfinished = await git.resolve("HEAD") == start and await git.resolve(f"{commit}^{{commit}}") is not None
     if is_unfinished:
         try:
-            await _restore(home, start, commit)
+            await _restore_files(home, start, commit)
         except (GitError, OSError) as error:
             raise CheckoutUnfinished(
                 f"git stopped while it updated your files, and they cannot be restored yet: {error}\n"
@@ -160,10 +163,13 @@ async def restore_checkout(home: Home) -> bool:
     return is_unfinished
 
 
-async def _restore(home: Home, start: str, commit: str) -> None:
-    """Only files that are missing, or exactly those of ``commit``, are touched. The user may have edited others."""
+async def _restore_files(home: Home, start: str, commit: str) -> None:
+    """Restore the files of ``start`` after an interrupted fast-forward to ``commit``.
+
+    Touch only files that are missing or exactly as in ``commit``, since the user may have edited others.
+    """
     git = Git(home.top).with_variables(GIT_LITERAL_PATHSPECS="1")
-    added, deleted, modified = [await _paths(git, start, commit, kinds) for kinds in ("A", "D", "MT")]
+    added, deleted, modified = [await _list_changed_paths(git, start, commit, kinds) for kinds in ("A", "D", "MT")]
     with temporary_folder(home.git_folder) as folder:
         new = git.with_variables(GIT_INDEX_FILE=str(folder / "index"))
         await new(*_NO_HOOKS, "read-tree", commit)
@@ -180,9 +186,9 @@ async def _restore(home: Home, start: str, commit: str) -> None:
     await git(*_NO_HOOKS, "checkout-index", "--force", "--index", "-z", "--stdin", send=join_nul_terminated(old))
 
 
-async def _journal(git: Git) -> Path:
+async def _journal_path(git: Git) -> Path:
     return await git.find_git_folder() / "SWOOSH_TAKE"
 
 
-async def _paths(git: Git, start: str, commit: str, kinds: str) -> set[str]:
+async def _list_changed_paths(git: Git, start: str, commit: str, kinds: str) -> set[str]:
     return set(await git.read_entries("diff-tree", "-r", "-z", "--name-only", f"--diff-filter={kinds}", start, commit))

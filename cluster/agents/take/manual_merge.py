@@ -1,4 +1,4 @@
-"""What the user can take over from the target into their own branch."""
+"""Tells the user how to merge the target into their own branch with git."""
 
 from __future__ import annotations
 
@@ -14,36 +14,36 @@ from cluster.agents.policy.text import one_line
 from swoosh.state import TaskRules
 
 
-class Takeover(NamedTuple):
-    """How many commits the target has that the user's branch lacks, and the command that merges them into it."""
+class ManualMerge(NamedTuple):
+    """The number of the target's commits that the user's branch lacks, and the git command that merges them."""
 
     commits: int
     command: str
 
 
-async def takeover(home: Home, rules: TaskRules) -> Takeover:
-    """What the user can merge from the target into their own branch, and how.
+async def plan_manual_merge(home: Home, rules: TaskRules) -> ManualMerge:
+    """Count the target's commits that the user's branch lacks, and build the git command that merges them.
 
-    If a forge merges, the remote's base branch takes the place of the target.
+    If the project uses pull requests, the remote's base branch takes the place of the target.
     """
     target, base = rules.base if rules.delivery else rules.target or TARGET, rules.base
     tip = await Branches(home.git_folder, home.remote).tip(target)
-    mine = await Branches(home.git_folder).tip(base)
-    commits = int(await git(home.git_folder, "rev-list", "--count", f"{mine or 'HEAD'}..{tip}")) if tip else 0
+    user_tip = await Branches(home.git_folder).tip(base)
+    commits = int(await git(home.git_folder, "rev-list", "--count", f"{user_tip or 'HEAD'}..{tip}")) if tip else 0
     if home.top == home.git_folder and rules.delivery and home.remote:
-        return Takeover(commits, f"git fetch {shlex.quote(home.remote)} {shlex.quote(f'{base}:{base}')}")
+        return ManualMerge(commits, f"git fetch {shlex.quote(home.remote)} {shlex.quote(f'{base}:{base}')}")
     if home.top == home.git_folder:
-        return Takeover(commits, f"git push . {shlex.quote(f'{target}:{base}')}")
-    here = await git(home.top, "branch", "--show-current")
-    switch = f"git switch {shlex.quote(base)} && " if here != base and (mine or (base and home.remote)) else ""
-    if switch and mine and (elsewhere := await Branches(home.git_folder).find_checkout(base)):
-        switch = f"cd {shlex.quote(elsewhere)} && "  # git lets only one worktree have a branch
-    take = f"git pull {shlex.quote(home.remote)}" if home.remote else "git merge"
-    return Takeover(commits, f"{switch}{take} {shlex.quote(target)}")
+        return ManualMerge(commits, f"git push . {shlex.quote(f'{target}:{base}')}")
+    current = await git(home.top, "branch", "--show-current")
+    switch = f"git switch {shlex.quote(base)} && " if current != base and (user_tip or (base and home.remote)) else ""
+    if switch and user_tip and (elsewhere := await Branches(home.git_folder).find_checkout(base)):
+        switch = f"cd {shlex.quote(elsewhere)} && "  # git lets only one worktree check out a branch
+    merge = f"git pull {shlex.quote(home.remote)}" if home.remote else "git merge"
+    return ManualMerge(commits, f"{switch}{merge} {shlex.quote(target)}")
 
 
-async def people_made(where: Path, base: str, tip: str) -> dict[str, str]:
-    """{commit: subject} for the commits in ``base..tip`` that people have made, not agents or mergers."""
-    said = await git(where, "log", "--format=%H %ce %s", f"{base}..{tip}")
-    commits = (line.split(" ", 2) for line in said.split("\n") if line)
-    return {commit: one_line(subject) for commit, who, subject in commits if not who.endswith(AGENT_EMAIL_SUFFIX)}
+async def list_commits_by_people(folder: Path, base: str, tip: str) -> dict[str, str]:
+    """Return {commit: subject} for the commits in ``base..tip`` that people have made, not agents or mergers."""
+    output = await git(folder, "log", "--format=%H %ce %s", f"{base}..{tip}")
+    commits = (line.split(" ", 2) for line in output.split("\n") if line)
+    return {commit: one_line(subject) for commit, email, subject in commits if not email.endswith(AGENT_EMAIL_SUFFIX)}

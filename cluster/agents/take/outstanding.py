@@ -14,36 +14,44 @@ from cluster.agents.home import Home
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.status.result import Outstanding, Size
 from cluster.agents.policy.text import named_files
-from cluster.agents.take.manual_merge import takeover
-from cluster.agents.take.untaken import difference
+from cluster.agents.take.manual_merge import plan_manual_merge
+from cluster.agents.take.untaken import compare_with_target
 from swoosh.client.tasks import Seen
 from swoosh.state import MergeQueue, TaskRules, TaskState
 
-TAKE = "swoosh take"
+TAKE_COMMAND = "swoosh take"
 
 
-async def outstanding(home: Home, board: Seen, queue: MergeQueue) -> Outstanding:
-    """The merged work that waits. Raises ``RepositoryError`` if git fails, or the remote is away."""
+async def read_outstanding_work(home: Home, board: Seen, queue: MergeQueue) -> Outstanding:
+    """Return the merged tasks that the user's branch lacks, their total size, and the command that takes them.
+
+    Raise ``RepositoryError`` if git fails, or if the remote is unavailable.
+    """
     rules = board.rules
     try:
-        change = await whole_change(home, rules)
+        change = await compare_with_merged_work(home, rules)
     except NothingToShow:
-        return Outstanding((), Size(0, 0, 0), TAKE)
+        return Outstanding((), Size(0, 0, 0), TAKE_COMMAND)
     if rules.delivery:
-        tasks, is_outdated = await _not_pulled(home, board, change), False
+        tasks, is_outdated = await _list_unpulled_tasks(home, board, change), False
     else:
-        untaken, is_outdated = await difference(home, board, queue)
+        untaken, is_outdated = await compare_with_target(home, board, queue)
         tasks = [each.task for each in untaken]
     with isolated(home, change.commit) as git:
         counts = [each or (0, 0) for _, each in await with_counts(git, change.old, change.head)]
     size = Size(len(counts), sum(added for added, _ in counts), sum(removed for _, removed in counts))
-    command = (await takeover(home, rules)).command if rules.delivery or home.top == home.git_folder else TAKE
+    command = (
+        (await plan_manual_merge(home, rules)).command
+        if rules.delivery or home.top == home.git_folder
+        else TAKE_COMMAND
+    )
     return Outstanding(tuple(dict.fromkeys(tasks)), size, command, is_outdated)
 
 
-async def _not_pulled(home: Home, board: Seen, change: Comparison) -> list[str]:
-    """The tasks that a forge has merged, and that the user's branch lacks."""
-    by_merge = defaultdict[str, list[str]](list)  # a request may have brought the work of its dependencies
+async def _list_unpulled_tasks(home: Home, board: Seen, change: Comparison) -> list[str]:
+    """Return the tasks that a forge has merged, and that the user's branch lacks."""
+    # A pull request may also have merged the work of its dependencies.
+    by_merge = defaultdict[str, list[str]](list)
     for name, task in board.tasks.items():
         if task.state == TaskState.MERGED:
             by_merge[task.merged].append(name)
@@ -51,28 +59,30 @@ async def _not_pulled(home: Home, board: Seen, change: Comparison) -> list[str]:
     return [name for commit in commits.split() for name in by_merge[commit]]
 
 
-async def own_tip(home: Home, rules: TaskRules) -> str | None:
-    """The newest commit of the user's branch in this repository."""
+async def read_user_tip(home: Home, rules: TaskRules) -> str | None:
+    """Return the newest commit of the user's branch in this repository."""
     local = Branches(home.git_folder)
     return await local.tip(rules.base) or await local.git.resolve("HEAD")
 
 
-async def whole_change(home: Home, rules: TaskRules) -> Comparison:
-    """The user's branch without and with all merged work. What they have already taken in any way does not show.
+async def compare_with_merged_work(home: Home, rules: TaskRules) -> Comparison:
+    """Compare the user's branch with what it would be after taking all merged work.
+
+    Work that the user has already taken, in whatever way, does not show in the comparison.
 
     Raises:
-        RepositoryError: there is no such work, or it cannot be read.
+        RepositoryError: there is no merged work, or it cannot be read.
     """
     branches, target = Branches(home.git_folder, home.remote), rules.base if rules.delivery else rules.target or TARGET
-    tip, mine = await branches.tip(target), await own_tip(home, rules)
-    if not tip or not mine:
+    tip, user_tip = await branches.tip(target), await read_user_tip(home, rules)
+    if not tip or not user_tip:
         raise NothingToShow("no work has been merged yet")
-    fork = await branches.merge_base(mine, tip)
-    await fetch_content(home, fork, tip, mine)
+    fork = await branches.merge_base(user_tip, tip)
+    await fetch_content(home, fork, tip, user_tip)
     with isolated(home, tip) as git:
-        tree, conflicts = await reapply(git, fork, tip, mine)
+        tree, conflicts = await reapply(git, fork, tip, user_tip)
     if not conflicts:
-        return Comparison(Work.MERGED, tip, mine, mine, tree)
+        return Comparison(Work.MERGED, tip, user_tip, user_tip, tree)
     files = named_files([spelled_out(each) for each in conflicts])
     notice = f"Your branch has other changes in {files}. So this shows all of {target} since it left your branch."
     return Comparison(Work.MERGED, tip, fork, fork, tip, notices=(notice,))

@@ -1,4 +1,4 @@
-"""Applies a choice of changes one after the other, on no branch."""
+"""Applies a selection of changes one after the other, without moving a branch."""
 
 from __future__ import annotations
 
@@ -9,92 +9,97 @@ from typing import NamedTuple
 from cluster.agents.git.command import Git
 from cluster.agents.git.merge import ChangelogResolution
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
-from cluster.agents.merging.trial_merges import TrialMerges
-from cluster.agents.take.policy.selection import reverted_pairs
-from cluster.agents.take.untaken import Untaken
+from cluster.agents.merging.trial_merges import TrialMerger
+from cluster.agents.take.policy.selection import find_reverted_pairs
+from cluster.agents.take.untaken import UntakenMerge
 from swoosh.client.tasks import Seen
 
 _TRIALS_MAX = 20
-"""For how many of the tasks that may be needed it is tried whether they are."""
+"""At most this many possible prerequisites of a conflicting change are tested by leaving them out."""
 
 
-class Applied(NamedTuple):
-    """A task's change on top of those before it."""
+class AppliedChange(NamedTuple):
+    """A task's change, and the result of applying it on top of the changes before it."""
 
-    work: Untaken
+    work: UntakenMerge
     result: TrialMerge
 
 
-class Fit(NamedTuple):
-    """The changes at ``positions`` give this ``tree``. Those of the ``empty`` tasks change nothing."""
+class AppliedSeries(NamedTuple):
+    """The result of applying the changes at ``positions`` without a conflict.
+
+    ``tree`` is the final tree, and ``empty`` lists the tasks whose change had no effect.
+    """
 
     positions: Sequence[int]
-    applied: list[Applied]
+    applied: list[AppliedChange]
     empty: list[str]
     tree: str
 
 
-class Misfit(NamedTuple):
-    """The ``work`` at a ``position`` conflicts in these files."""
+class SeriesConflict(NamedTuple):
+    """The change at ``position`` in a series, which cannot be applied because it conflicts in ``files``."""
 
     position: int
-    work: Untaken
+    work: UntakenMerge
     files: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Series:
-    """The work that the commit ``start`` lacks, in the order of its merges."""
+class ChangeSeries:
+    """The changes that the commit ``start`` lacks, in the order of their merges, with methods to apply them."""
 
-    merges: TrialMerges
+    merges: TrialMerger
     git: Git
-    untaken: Sequence[Untaken]
+    untaken: Sequence[UntakenMerge]
     start: TrialMerge
     board: Seen
 
-    async def apply(self, positions: Sequence[int]) -> Fit | Misfit:
-        """Apply the changes at these positions, up to the first conflict."""
+    async def apply(self, positions: Sequence[int]) -> AppliedSeries | SeriesConflict:
+        """Apply the changes at these positions, and stop at the first conflict."""
         last, applied, empty = self.start, [], []
         for count, position in enumerate(positions):
             work, skips_some = self.untaken[position], count < position
-            how = (
-                ChangelogResolution.APPLY_OR_CREATE if skips_some else ChangelogResolution.APPLY
-            )  # one may have begun the changelog
+            # A skipped change may have created the changelog.
+            how = ChangelogResolution.APPLY_OR_CREATE if skips_some else ChangelogResolution.APPLY
             result = await self.merges.apply(
                 last.commit, work.before, work.after, self.board.rules, how, runs_tools=True
             )
             if isinstance(result, MergeConflict):
-                return Misfit(position, work, result.files)
+                return SeriesConflict(position, work, result.files)
             if result.tree == last.tree:
                 empty.append(work.task)
             else:
-                applied.append(Applied(work, last := result))
-        return Fit(positions, applied, empty, last.tree)
+                applied.append(AppliedChange(work, last := result))
+        return AppliedSeries(positions, applied, empty, last.tree)
 
-    async def without_reverted(self, fit: Fit) -> tuple[Fit, list[str]]:
-        """Leave out reverted tasks with their reverts, if that gives the same files. Also returns those tasks."""
-        if pairs := self._pairs(fit.positions):
-            shorter = await self.apply(sorted({*fit.positions} - {*pairs, *pairs.values()}))
-            if isinstance(shorter, Fit) and shorter.tree == fit.tree:
+    async def drop_reverted(self, series: AppliedSeries) -> tuple[AppliedSeries, list[str]]:
+        """Leave out reverted tasks and their reverts if that gives the same files.
+
+        Return the resulting series, and the tasks that were left out.
+        """
+        if pairs := self._find_reverted_pairs(series.positions):
+            shorter = await self.apply(sorted({*series.positions} - {*pairs, *pairs.values()}))
+            if isinstance(shorter, AppliedSeries) and shorter.tree == series.tree:
                 return shorter, [self.untaken[each].task for each in pairs]
-        return fit, []
+        return series, []
 
-    async def needed_for(self, misfit: Misfit, chosen: Sequence[int]) -> list[str]:
-        """The other tasks on which conflicting work builds. A reverted one comes with its revert."""
-        before = [each for each in chosen if each <= misfit.position]
-        skipped = sorted({*range(misfit.position)} - {*chosen})
-        needed = [each for each in skipped if not {*misfit.files}.isdisjoint(await self._paths(each))]
+    async def find_prerequisites(self, conflict: SeriesConflict, chosen: Sequence[int]) -> list[str]:
+        """Return the skipped tasks on which a conflicting change builds. A reverted task comes with its revert."""
+        before = [each for each in chosen if each <= conflict.position]
+        skipped = sorted({*range(conflict.position)} - {*chosen})
+        needed = [each for each in skipped if not {*conflict.files}.isdisjoint(await self._list_changed_paths(each))]
         for position in needed[-_TRIALS_MAX:][::-1] if needed[1:] else ():
             fewer = [each for each in needed if each != position]
-            if isinstance(await self.apply(sorted([*before, *fewer])), Fit):
+            if isinstance(await self.apply(sorted([*before, *fewer])), AppliedSeries):
                 needed = fewer
-        reverts = self._pairs(range(len(self.untaken)))
+        reverts = self._find_reverted_pairs(range(len(self.untaken)))
         return [self.untaken[x].task for x in sorted({*needed, *(reverts[x] for x in needed if x in reverts)})]
 
-    def _pairs(self, positions: Sequence[int]) -> dict[int, int]:
-        pairs = reverted_pairs([self.untaken[each].task for each in positions], self.board.tasks)
+    def _find_reverted_pairs(self, positions: Sequence[int]) -> dict[int, int]:
+        pairs = find_reverted_pairs([self.untaken[each].task for each in positions], self.board.tasks)
         return {positions[task]: positions[revert] for task, revert in pairs}
 
-    async def _paths(self, position: int) -> list[str]:
+    async def _list_changed_paths(self, position: int) -> list[str]:
         work = self.untaken[position]
         return await self.git.read_entries("diff-tree", "-r", "-z", "--name-only", work.before, work.after)

@@ -1,4 +1,4 @@
-"""Keeps the target branch where the log says that it belongs."""
+"""Moves the target branch, and keeps it at the commit that the log has recorded for it."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
-from cluster.agents.merging.log import QueueLog, Snapshot
-from cluster.agents.merging.notes import Notes
-from cluster.agents.merging.progress import Progress
-from cluster.agents.merging.recorded_checks import AGAIN_SECONDS, RecordedChecks
+from cluster.agents.merging.log import MergerLog, QueueSnapshot
+from cluster.agents.merging.notes import MergerReporter
+from cluster.agents.merging.progress import PassOutcome
+from cluster.agents.merging.recorded_checks import RETEST_SECONDS, CheckRecorder
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.merging.target import (
     TARGET,
@@ -28,16 +28,16 @@ from cluster.runtime.clock import Clock
 from swoosh.client.tasks import WorkLocation
 from swoosh.state import CheckPurpose, MergeQueue, MergeWarning, TaskRules, TaskState
 
-_TASKS_NAMED = 10
-_GO_ON = "To go on from where it is: swoosh target reset"
+_TASKS_NAMED_MAX = 10
+_RESET_ADVICE = "To go on from where it is: swoosh target reset"
 
 
-class DoesNotFit(Exception):
-    """Commits cannot go onto the target, for the reason given."""
+class CommitsRejected(Exception):
+    """Commits cannot go onto the target, because they conflict with it or fail the check."""
 
 
-class _Run(NamedTuple):
-    """A check of commits that are no submissions. If it has failed, that is believed ``until`` a time."""
+class _LastCheck(NamedTuple):
+    """The last check of commits that are not submissions. A failure is not retried before the time ``until``."""
 
     tree: str
     rules: TaskRules
@@ -46,41 +46,49 @@ class _Run(NamedTuple):
 
 
 def rebuilt_branch(commit: str) -> str:
-    """The branch that holds a rebuilt target on a shared remote, until the target has moved there."""
+    """Return the name of the branch that holds a rebuilt target on a shared remote until the target has moved."""
     return f"swoosh/rebuilt/{commit}"
 
 
 class TargetKeeper:
-    """Makes every move of the target for one merger."""
+    """Performs every move of the target branch for one merger, and keeps the branch and the log in agreement."""
 
     def __init__(
-        self, repository: MergeRepository, log: QueueLog, checks: RecordedChecks, notes: Notes, clock: Clock
+        self, repository: MergeRepository, log: MergerLog, checks: CheckRecorder, notes: MergerReporter, clock: Clock
     ) -> None:
         self._repository, self._log, self._checks, self._notes, self._clock = repository, log, checks, notes, clock
         self._warnings = notes.warnings
-        self._last_run: _Run | None = None
+        self._last_check: _LastCheck | None = None
 
     async def read(self, rules: TaskRules) -> Target:
-        """The branches. Read the board first: a branch is moved before its commit is recorded."""
+        """Read the target and the base branch.
+
+        Read the board before calling this, because a branch is moved before its commit is recorded.
+        """
         branch = rules.target or TARGET
         tips = await self._repository.tips(branch, *filter(None, [rules.base]))
         return Target(branch, tips.get(branch, ""), tips.get(rules.base, ""), rules)
 
     async def can_move(self, target: Target) -> bool:
-        """Whether the target may move. While it is checked out, that would change the user's files."""
-        where = await self._repository.find_checkout(target.branch)
-        if where:
-            why = f"{target.branch} is checked out in {where}; switch to another branch there to let work merge"
-            self._notes.delay(MergeWarning(Problem.TARGET_CHECKED_OUT, why))
-        return not where
+        """Return whether the target may move.
 
-    async def move(self, snapshot: Snapshot, target: Target, commit: str, *tasks: str) -> bool:
-        """Move the target, unless it has moved, or the board has changed in a way that matters for these tasks.
+        It may not while it is checked out, since the user's files would change.
+        """
+        folder = await self._repository.find_checkout(target.branch)
+        if folder:
+            reason = f"{target.branch} is checked out in {folder}; switch to another branch there to let work merge"
+            self._notes.add_delay(MergeWarning(Problem.TARGET_CHECKED_OUT, reason))
+        return not folder
+
+    async def move(self, snapshot: QueueSnapshot, target: Target, commit: str, *tasks: str) -> bool:
+        """Move the target to ``commit``, and return whether it moved.
+
+        It stays if somebody else has moved it, or if the board has changed in a way that affects these tasks.
 
         Raises:
-            RepositoryError: it cannot move now.
+            RepositoryError: the branch cannot be moved now.
         """
-        if not await self._log.still_holds(snapshot, tasks):
+        if not await self._log.is_snapshot_current(snapshot, tasks):
             return False
         if await self._repository.move(target.branch, commit, target.tip):
             return True
@@ -91,43 +99,48 @@ class TargetKeeper:
     # --- the branch and the log ---------------------------------------------------------------------------------------
 
     async def reconcile(
-        self, snapshot: Snapshot, target: Target, rebuild: Callable[[Snapshot, Target], Awaitable[Progress]]
-    ) -> Progress:
-        """Take one step towards a branch that is at its recorded commit.
+        self,
+        snapshot: QueueSnapshot,
+        target: Target,
+        rebuild: Callable[[QueueSnapshot, Target], Awaitable[PassOutcome]],
+    ) -> PassOutcome:
+        """Take one step to make the target branch and its recorded commit agree.
 
-        If it has lost merged work, ``rebuild`` is tried first, since the user may have rewritten its history.
+        If the branch has lost merged work, try ``rebuild`` first, since the user may have rewritten its history.
         """
         queue, repository = snapshot.queue, self._repository
         recorded = queue.commit if queue.branch == target.branch else ""
         if not target.tip:
-            return await self._begin(snapshot, target, recorded)
+            return await self._create_branch(snapshot, target, recorded)
         if target.tip == recorded and not queue.resetting:
-            return Progress.NOTHING
+            return PassOutcome.NOTHING
         if queue.resetting and await self._finish_rebuild(snapshot, target):
-            return Progress.CHANGED
+            return PassOutcome.CHANGED
         if not recorded or target.tip == recorded:
-            return await self._record(snapshot, target.branch, target.tip)
+            return await self._record_commit(snapshot, target.branch, target.tip)
         if not await repository.fetch_if_missing(recorded):
-            if (progress := await rebuild(snapshot, target)) is not Progress.NOTHING:
+            if (progress := await rebuild(snapshot, target)) is not PassOutcome.NOTHING:
                 return progress
-            return self._diverged(target, f"its recorded commit {recorded[:SHORT]} is not in {repository.location}")
-        if await lags_behind_reset(repository, queue, target.tip):
+            return self._report_divergence(
+                target, f"its recorded commit {recorded[:SHORT]} is not in {repository.location}"
+            )
+        if await is_behind_reset(repository, queue, target.tip):
             if not await self.can_move(target):
-                return Progress.BLOCKED
+                return PassOutcome.BLOCKED
             await self.move(snapshot, target, recorded)
-            return Progress.CHANGED
+            return PassOutcome.CHANGED
         drift, lost = Drift.AHEAD, []
         if not await repository.contains(target.tip, recorded):
             drift = Drift.REWOUND if await repository.contains(recorded, target.tip) else Drift.DIVERGED
-            lost = await self._lost_tasks(recorded, target.tip)
+            lost = await self._find_lost_tasks(recorded, target.tip)
         if (how := remedy(drift, lost)) is Remedy.RECORD:
-            return await self._follow(snapshot, target, recorded)
-        if (progress := await rebuild(snapshot, target)) is not Progress.NOTHING:
+            return await self._record_new_commits(snapshot, target, recorded)
+        if (progress := await rebuild(snapshot, target)) is not PassOutcome.NOTHING:
             return progress
-        return await self._restore(snapshot, target, recorded, how, listed(lost, _TASKS_NAMED))
+        return await self._restore_lost_work(snapshot, target, recorded, how, listed(lost, _TASKS_NAMED_MAX))
 
-    async def _finish_rebuild(self, snapshot: Snapshot, target: Target) -> bool:
-        """Record the new merges of the tasks that were carried over. Returns whether there were any left."""
+    async def _finish_rebuild(self, snapshot: QueueSnapshot, target: Target) -> bool:
+        """Record the new merge commits of the tasks that a rebuild has rebased. Return whether any were unrecorded."""
         repository, recorded, tasks = self._repository, snapshot.queue.commit, snapshot.board.tasks
         if not snapshot.following.replaced or not await repository.fetch_if_missing(recorded, rebuilt_branch(recorded)):
             return False
@@ -136,48 +149,49 @@ class TargetKeeper:
                 await repository.move(rebuilt_branch(recorded), "", recorded)
         base = [each.id for each in await repository.read_commits([snapshot.following.commit])]
         merges = {each.task: each for each in await repository.history(recorded, without=base) if each.task}
-        carried = [
+        rebased = [
             WorkLocation(name, task.merged, merge.id)
             for name, merge in merges.items()
             if (task := tasks.get(name)) and task.state == TaskState.MERGED and task.merged != merge.id
             if merge.submission == task.commit
         ]
-        return await self._log.locate_work(snapshot, carried=carried)
+        return await self._log.record_work_locations(snapshot, carried=rebased)
 
-    async def _begin(self, snapshot: Snapshot, target: Target, recorded: str) -> Progress:
-        """Create the branch at the newest commit of the base branch. That is recorded first, since a branch that lacks
-        the recorded commit would be restored.
+    async def _create_branch(self, snapshot: QueueSnapshot, target: Target, recorded: str) -> PassOutcome:
+        """Create the target at the newest commit of the base branch.
+
+        That commit is recorded first, because a branch that lacks the recorded commit would be restored.
         """
         if not await self.can_move(target):
-            return Progress.BLOCKED
+            return PassOutcome.BLOCKED
         base = target.rules.base or await self._repository.default_branch()
         tip = (await self._repository.tips(base)).get(base) if base else None
         if not tip:
-            why = f"{target.branch} cannot begin yet: there is no branch {base}".strip()
-            self._notes.delay(missing := MergeWarning(Problem.BASE_MISSING, why))
+            reason = f"{target.branch} cannot begin yet: there is no branch {base}".strip()
+            self._notes.add_delay(missing := MergeWarning(Problem.BASE_MISSING, reason))
             self._warnings.warn(missing, quietly=True)
-            return Progress.BLOCKED
-        if target.rules.base and await self._log.follow_base(snapshot, base, tip):
-            return Progress.CHANGED
+            return PassOutcome.BLOCKED
+        if target.rules.base and await self._log.record_base_commit(snapshot, base, tip):
+            return PassOutcome.CHANGED
         if tip == recorded:
             await self.move(snapshot, target, tip)
-            return Progress.CHANGED
+            return PassOutcome.CHANGED
         lost = (
-            await self._lost_tasks(recorded, tip)
+            await self._find_lost_tasks(recorded, tip)
             if recorded and await self._repository.fetch_if_missing(recorded)
             else []
         )
-        if await self._log.target_moved(snapshot, target.branch, tip) and lost:
+        if await self._log.record_target_move(snapshot, target.branch, tip) and lost:
             text = (
                 f"{target.branch} was deleted or renamed, and begins anew at {base}, which lacks the work on "
-                f"{listed(lost, _TASKS_NAMED)}"
+                f"{listed(lost, _TASKS_NAMED_MAX)}"
             )
             advice = f"To bring that back: git merge {recorded[:SHORT]}"
-            self._warnings.event(MergeWarning(Problem.WORK_LOST, text, advice, commit=recorded))
-        return Progress.CHANGED
+            self._warnings.warn_of_event(MergeWarning(Problem.WORK_LOST, text, advice, commit=recorded))
+        return PassOutcome.CHANGED
 
-    async def _follow(self, snapshot: Snapshot, target: Target, recorded: str) -> Progress:
-        """Record the branch's commit, and report what others than a merger have put there."""
+    async def _record_new_commits(self, snapshot: QueueSnapshot, target: Target, recorded: str) -> PassOutcome:
+        """Record the target's new commit, and report the commits on it that did not come from a merger."""
         new = await self._repository.history(target.tip, without=[recorded, *filter(None, [target.base_tip])])
         checked = {each.tree for each in snapshot.queue.checks if each.passed}
         if not self._log.shares_checks:
@@ -186,58 +200,67 @@ class TargetKeeper:
             checked.add(await self._repository.tree(recorded))
         foreign = foreign_commits(new, checked)
         await self._repository.pin_target(target.tip)
-        if await self._log.target_moved(snapshot, target.branch, target.tip, [each.id for each in foreign]) and foreign:
-            self._notes.say(
+        if (
+            await self._log.record_target_move(snapshot, target.branch, target.tip, [each.id for each in foreign])
+            and foreign
+        ):
+            self._notes.notify(
                 f"{target.branch} has commits that did not come through the merge queue: {named_commits(foreign)}. "
                 "They are kept, but count as neither checked nor approved"
             )
-        return Progress.CHANGED
+        return PassOutcome.CHANGED
 
-    async def _record(self, snapshot: Snapshot, branch: str, commit: str) -> Progress:
+    async def _record_commit(self, snapshot: QueueSnapshot, branch: str, commit: str) -> PassOutcome:
         await self._repository.pin_target(commit)
-        await self._log.target_moved(snapshot, branch, commit)
-        return Progress.CHANGED
+        await self._log.record_target_move(snapshot, branch, commit)
+        return PassOutcome.CHANGED
 
-    async def _restore(self, snapshot: Snapshot, target: Target, recorded: str, how: Remedy, lost: str) -> Progress:
+    async def _restore_lost_work(
+        self, snapshot: QueueSnapshot, target: Target, recorded: str, how: Remedy, lost: str
+    ) -> PassOutcome:
         """Bring back the merged work that the branch has lost."""
         if not await self.can_move(target):
-            return Progress.BLOCKED
+            return PassOutcome.BLOCKED
         commit: str | None = recorded
         if how is Remedy.MERGE:
             try:
-                commit = await self._checked_merge(
+                commit = await self._merge_if_checked(
                     snapshot, target, recorded, f"Restore merged work on {target.branch}"
                 )
-            except DoesNotFit as misfit:
-                why = f"it has lost the work on {lost}, and its new commits do not fit that work"
-                advice = f"To restore the work, merge {recorded[:SHORT]} into the branch. {_GO_ON}"
-                return self._diverged(target, why, advice, str(misfit))
+            except CommitsRejected as error:
+                reason = f"it has lost the work on {lost}, and its new commits do not fit that work"
+                advice = f"To restore the work, merge {recorded[:SHORT]} into the branch. {_RESET_ADVICE}"
+                return self._report_divergence(target, reason, advice, str(error))
         if commit and await self.move(snapshot, target, commit):
             tip = target.tip[:SHORT]
             text = f"{target.branch} was moved to {tip} and lost the work on {lost}, so that work was restored"
             advice = f"To discard it for good: swoosh target reset {tip}"
-            self._warnings.event(MergeWarning(Problem.WORK_RESTORED, text, advice, commit=commit))
-        return Progress.CHANGED
+            self._warnings.warn_of_event(MergeWarning(Problem.WORK_RESTORED, text, advice, commit=commit))
+        return PassOutcome.CHANGED
 
-    def _diverged(self, target: Target, why: str, advice: str = _GO_ON, detail: str = "") -> Progress:
-        text = f"nothing is merged into {target.branch}, because {why}"
-        self._notes.delay(MergeWarning(Problem.TARGET_DIVERGED, text, advice, detail, commit=target.tip))
-        return Progress.BLOCKED
+    def _report_divergence(
+        self, target: Target, reason: str, advice: str = _RESET_ADVICE, detail: str = ""
+    ) -> PassOutcome:
+        text = f"nothing is merged into {target.branch}, because {reason}"
+        self._notes.add_delay(MergeWarning(Problem.TARGET_DIVERGED, text, advice, detail, commit=target.tip))
+        return PassOutcome.BLOCKED
 
-    async def _lost_tasks(self, recorded: str, tip: str) -> list[str]:
+    async def _find_lost_tasks(self, recorded: str, tip: str) -> list[str]:
         return merged_tasks(await self._repository.history(recorded, without=[tip], first_parent=False))
 
     # --- shared -------------------------------------------------------------------------------------------------------
 
-    async def _checked_merge(self, snapshot: Snapshot, target: Target, commit: str, message: str) -> str | None:
-        """The merge of a commit into the target, once its check is recorded as passed; until then, None.
+    async def _merge_if_checked(self, snapshot: QueueSnapshot, target: Target, commit: str, message: str) -> str | None:
+        """Return a merge of ``commit`` into the target if its check is recorded as passed.
+
+        Otherwise run the check and return None.
 
         Raises:
-            DoesNotFit: it conflicts, or fails the check.
+            CommitsRejected: the merge conflicts, or fails the check.
         """
         merged = await self._repository.merge(target.tip, commit, target.rules)
         if isinstance(merged, MergeConflict):
-            raise DoesNotFit(
+            raise CommitsRejected(
                 f"they conflict in {named_files(merged.files)}" if merged.files else "they have no common history"
             )
         if not await self.ensure_checked(snapshot, target, merged):
@@ -245,29 +268,32 @@ class TargetKeeper:
         return await self._repository.commit(merged.tree, [target.tip, commit], f"{message}\n")
 
     async def ensure_checked(
-        self, snapshot: Snapshot, target: Target, merged: TrialMerge, *, for_receipts: bool = False
+        self, snapshot: QueueSnapshot, target: Target, merged: TrialMerge, *, for_receipts: bool = False
     ) -> bool:
-        """Run the check on these files, unless the log says that they have passed it.
+        """Return True if the log shows that these files have passed the check. Otherwise run it, and return False.
 
-        Returns True only in that case. After a run, the board must be read again. The files that the target has now
-        need no check, except ``for_receipts``, which name one.
+        After a run, the caller must read the board again. The target's current files need no check, except with
+        ``for_receipts``, because a receipt must name one.
 
         Raises:
-            DoesNotFit: they have failed twice.
+            CommitsRejected: the files have failed the check twice.
         """
-        results = snapshot.results(await self._repository.tree(target.tip))
+        results = snapshot.check_results(await self._repository.tree(target.tip))
         if (merged.tree == results.target and not for_receipts) or results.has_passed(merged.tree):
             return True
-        last = self._last_run if self._last_run and self._last_run[:2] == (merged.tree, target.rules) else None
+        last = self._last_check if self._last_check and self._last_check[:2] == (merged.tree, target.rules) else None
         if last and results.has_failed(merged.tree) and self._clock.monotonic() < last.until:
-            raise DoesNotFit(last.output)
+            raise CommitsRejected(last.output)
         result = await self._checks.run(snapshot, CheckPurpose.COMMITS, merged, retest=results.has_failed(merged.tree))
-        self._last_run = _Run(merged.tree, target.rules, result.text, self._clock.monotonic() + AGAIN_SECONDS)
+        self._last_check = _LastCheck(merged.tree, target.rules, result.text, self._clock.monotonic() + RETEST_SECONDS)
         return False
 
 
-async def lags_behind_reset(repository: MergeRepository, queue: MergeQueue, tip: str) -> bool:
-    """Whether a reset or a rebuild is recorded, and the branch has not followed. The recorded commit must be here."""
+async def is_behind_reset(repository: MergeRepository, queue: MergeQueue, tip: str) -> bool:
+    """Return whether a reset or a rebuild is recorded, but the branch has not moved accordingly.
+
+    The recorded commit must be in the repository.
+    """
     replaced = queue.following.replaced if queue.following else ()
     for old in reversed((*queue.discarded, *replaced)) if queue.resetting else ():
         if tip == old or (

@@ -1,7 +1,7 @@
-"""Moves the target back for good, where a merger would restore the work that it loses.
+"""Implements `swoosh target reset`, which moves the target back so that no merger restores the lost work.
 
-The discarded tip first gets a branch of its own. Then the log records the reset, and only then does the target move. So
-nothing is lost at any point, and a running merger or the same command again finishes what was interrupted.
+The discarded tip first gets a backup branch. Then the log records the reset, and only then does the target move. So
+nothing is lost at any point, and a running merger or a repetition of the command finishes an interrupted reset.
 """
 
 from __future__ import annotations
@@ -18,31 +18,31 @@ from cluster.agents.policy.merging.target import TARGET, is_merge_of, position_o
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.text import SHORT, listed, one_line
 from cluster.agents.steps import is_refused_by
-from cluster.agents.target_branch.keeper import lags_behind_reset
-from cluster.agents.target_branch.policy.reset import Reset, to_drop, unfinished_reverts
+from cluster.agents.target_branch.keeper import is_behind_reset
+from cluster.agents.target_branch.policy.reset import ResetPlan, find_unfinished_reverts, select_tasks_to_drop
 from swoosh import limits
 from swoosh.client import Accepted, Board
 from swoosh.client.tasks import Seen
 from swoosh.state import MergeQueue, TaskState
 
 TASKS_PER_STEP = limits.MEMBERS_MAX // 2
-"""The limit counts all inputs of a step, not only its tasks."""
+"""Half the limit, because the limit counts all inputs of a step and not only its tasks."""
 _TASKS_NAMED = 10
 
 
 class TargetResetter:
-    """Plans a reset from one reading of the board, and carries it out if the target has not moved since."""
+    """Plans a reset from one snapshot of the board, and carries it out if the target has not moved since."""
 
     def __init__(self, home: Home, repository: MergeRepository, board: Seen, queue: MergeQueue) -> None:
         self._home, self._repository, self._board, self._queue = home, repository, board, queue
         self._branch, self._base = board.rules.target or TARGET, board.rules.base
         self._recorded = queue.commit if queue.branch == self._branch else ""
 
-    async def plan(self, revision: str | None, *, drop: bool) -> Reset | None:
-        """The reset to ``revision``, or else to where the branch is. None if it would discard nothing.
+    async def plan(self, revision: str | None, *, drop: bool) -> ResetPlan | None:
+        """Plan a reset to ``revision``, or else to the branch's current commit. Return None if nothing is discarded.
 
         Raises:
-            ValueError: it cannot be done; the text says what to do.
+            ValueError: the reset is not possible. The message says what to do.
             RepositoryError: git failed.
         """
         repository, branch = self._repository, self._branch
@@ -50,7 +50,7 @@ class TargetResetter:
         if not (tip := tips.get(branch)):
             raise ValueError(f"{repository.location} has no branch {branch}; run this in the project's repository")
         in_base = [tips[self._base]] if self._base in tips else []
-        commit = await self._resolve(revision, dict(tips)) if revision else await self._default(tip)
+        commit = await self._resolve_revision(revision, dict(tips)) if revision else await self._default_commit(tip)
         if self._board.rules.delivery and [commit] != in_base:
             raise ValueError(
                 f"the forge merges this project's work into {self._base}, and {branch} only follows that branch. To "
@@ -59,21 +59,23 @@ class TargetResetter:
         former = list(dict.fromkeys(filter(None, [self._recorded, tip])))
         missing = [each for each in former if not await repository.fetch_if_missing(each)]
         present = [each for each in former if each not in missing]
-        await self._check_goes_back(commit, [*present, *in_base])
+        await self._require_ancestor(commit, [*present, *in_base])
 
-        discarded = await self._newest([each for each in present if not await repository.contains(commit, each)])
+        discarded = await self._drop_contained_tip(
+            [each for each in present if not await repository.contains(commit, each)]
+        )
         # If an earlier reset was interrupted between its steps, some of its tasks still count as merged.
         earlier = [each for each in self._queue.discarded[-1:] if await repository.fetch_if_missing(each)]
-        lost = {each.id: each for each in await self._history([*earlier, *discarded], without=[commit])}
-        names = await self._tasks_not_in(commit) if missing else self._tasks_merged_by(lost)
-        await self._check_base_lacks(names, commit, in_base)
-        commits = await self._other_commits(discarded, [commit, *in_base], names)
+        lost = {each.id: each for each in await self._read_history([*earlier, *discarded], without=[commit])}
+        names = await self._find_tasks_missing_from(commit) if missing else self._find_tasks_merged_in(lost)
+        await self._require_not_taken(names, commit, in_base)
+        commits = await self._find_other_lost_commits(discarded, [commit, *in_base], names)
         if not names and not commits and not missing:
             return None
-        if tip != commit and (where := await repository.find_checkout(branch)):
-            raise ValueError(f"{branch} is checked out in {where}; switch to another branch there, and try again")
-        dropped = to_drop(names, self._board.tasks, drop=drop)
-        return Reset(
+        if tip != commit and (folder := await repository.find_checkout(branch)):
+            raise ValueError(f"{branch} is checked out in {folder}; switch to another branch there, and try again")
+        dropped = select_tasks_to_drop(names, self._board.tasks, drop=drop)
+        return ResetPlan(
             branch=branch,
             commit=(await repository.history(commit, most=1))[0],
             tip=tip,
@@ -84,25 +86,25 @@ class TargetResetter:
             dropped=tuple(name for name in names if name in dropped),
             commits=tuple(commits),
             foreign=tuple(each for each in self._queue.foreign if each in lost),
-            reverts=tuple(unfinished_reverts(names, self._board.tasks)),
+            reverts=tuple(find_unfinished_reverts(names, self._board.tasks)),
         )
 
-    async def carry_out(self, reset: Reset, board: Board) -> None:
-        """Keep the discarded tips, record the reset, and move the branch.
+    async def carry_out(self, reset: ResetPlan, board: Board) -> None:
+        """Back up the discarded tips, record the reset, and move the branch.
 
         Raises:
-            ValueError: the target has moved since the plan, or the cluster has refused; the text says what to do.
+            ValueError: the target has moved since the plan, or the cluster has refused. The message says what to do.
             RepositoryError: git failed.
         """
         repository, commit = self._repository, reset.commit.id
         if (await repository.tips(reset.branch)).get(reset.branch) != reset.tip:
-            raise ValueError(_moved(reset))
-        for backup, discarded in reset.kept.items():
+            raise ValueError(_target_moved_message(reset))
+        for backup, discarded in reset.backups.items():
             if backup not in await repository.tips(backup):
                 await repository.move(backup, discarded, "")
         await repository.pin_target(commit)
-        await _record(reset, board)
-        for name in reset.reverts:  # a refusal means that it has ended meanwhile
+        await _record_reset(reset, board)
+        for name in reset.reverts:  # a refusal means that the task has ended meanwhile
             await board.drop(name, "the work that it was to revert was discarded")
         if reset.tip == commit or await repository.move(reset.branch, commit, reset.tip):
             return
@@ -112,13 +114,16 @@ class TargetResetter:
                 "switch to another branch there, and run `swoosh target reset` again"
             )
 
-    async def _default(self, tip: str) -> str:
-        """Where the branch is, unless it has not followed the last reset yet."""
+    async def _default_commit(self, tip: str) -> str:
+        """Return the branch's current commit, or the recorded one if the branch has not followed the last reset yet."""
         is_known = bool(self._recorded) and await self._repository.fetch_if_missing(self._recorded)
-        return self._recorded if is_known and await lags_behind_reset(self._repository, self._queue, tip) else tip
+        return self._recorded if is_known and await is_behind_reset(self._repository, self._queue, tip) else tip
 
-    async def _resolve(self, revision: str, tips: dict[str, str]) -> str:
-        """The commit that the user means. With a shared remote, the names of target and base mean its branches."""
+    async def _resolve_revision(self, revision: str, tips: dict[str, str]) -> str:
+        """Return the commit that ``revision`` names.
+
+        With a shared remote, the names of the target and the base branch refer to the remote's branches.
+        """
         name, steps = re.split(r"(?=[~^]|$)", revision, maxsplit=1)
         commit = await Git(self._home.top).resolve(f"{tips.get(name, name)}{steps}^{{commit}}")
         if commit is None:
@@ -127,15 +132,15 @@ class TargetResetter:
             )
         return commit
 
-    async def _newest(self, tips: list[str]) -> list[str]:
-        """Of two tips, the one that contains the other; both if they have diverged."""
+    async def _drop_contained_tip(self, tips: list[str]) -> list[str]:
+        """If one of two tips contains the other, return only that one. Otherwise return both."""
         for one, other in permutations(tips, 2):
             if await self._repository.contains(one, other):
                 return [one]
         return tips
 
-    async def _check_goes_back(self, commit: str, tips: list[str]) -> None:
-        """Refuse a commit with work that has come neither by the queue nor by the base branch."""
+    async def _require_ancestor(self, commit: str, tips: list[str]) -> None:
+        """Refuse a commit that has work which came through neither the merge queue nor the base branch."""
         for tip in tips:
             if await self._repository.contains(tip, commit):
                 return
@@ -144,10 +149,10 @@ class TargetResetter:
             f"there, merge it into {self._base or self._branch}"
         )
 
-    async def _check_base_lacks(self, names: list[str], commit: str, in_base: list[str]) -> None:
-        """Refuse to discard tasks that the user has taken over, pushed or not: the merger would bring them back."""
+    async def _require_not_taken(self, names: list[str], commit: str, in_base: list[str]) -> None:
+        """Refuse to discard tasks that the user has taken, whether pushed or not. The merger would bring them back."""
         local = await Branches(self._home.git_folder).tip(self._base)
-        own = {each.id for each in await self._history(list({*in_base, local} - {""}), without=[commit])}
+        own = {each.id for each in await self._read_history(list({*in_base, local} - {""}), without=[commit])}
         tasks = self._board.tasks
         if taken := [
             name for name in names if {position_of(tasks[name]), tasks[name].merged, tasks[name].commit} & own
@@ -157,15 +162,15 @@ class TargetResetter:
                 f"back. Take it back with `swoosh task revert {taken[-1]}`, or name a later commit"
             )
 
-    async def _history(self, tips: list[str], *, without: list[str], first_parent: bool = False) -> list[Commit]:
-        found: dict[str, Commit] = {}
+    async def _read_history(self, tips: list[str], *, without: list[str], first_parent: bool = False) -> list[Commit]:
+        commits: dict[str, Commit] = {}
         for tip in tips:
             history = await self._repository.history(tip, without=without, first_parent=first_parent)
-            found.update((each.id, each) for each in history)
-        return list(found.values())
+            commits.update((each.id, each) for each in history)
+        return list(commits.values())
 
-    def _tasks_merged_by(self, commits: dict[str, Commit]) -> list[str]:
-        """The tasks whose merge is among these commits. One that has only just landed is still ACCEPTED."""
+    def _find_tasks_merged_in(self, commits: dict[str, Commit]) -> list[str]:
+        """Return the tasks whose merge is among these commits. A task that was only just merged is still ACCEPTED."""
         tasks = self._board.tasks
         merges = {each.task: each for each in commits.values()}
         return [
@@ -175,21 +180,23 @@ class TargetResetter:
             or (task.state == TaskState.ACCEPTED and name in merges and is_merge_of(merges[name], name, task))
         ]
 
-    async def _tasks_not_in(self, commit: str) -> list[str]:
-        """The merged tasks that a commit lacks. Without the recorded commit, nothing better is known."""
-        has = {each.id for each in await self._repository.history(commit, first_parent=False)}
+    async def _find_tasks_missing_from(self, commit: str) -> list[str]:
+        """Return the merged tasks that a commit lacks. This is the best guess if the recorded commit is missing."""
+        commit_ids = {each.id for each in await self._repository.history(commit, first_parent=False)}
         tasks = self._board.tasks
-        return [name for name, task in tasks.items() if task.state == TaskState.MERGED and task.merged not in has]
+        return [
+            name for name, task in tasks.items() if task.state == TaskState.MERGED and task.merged not in commit_ids
+        ]
 
-    async def _other_commits(self, tips: list[str], without: list[str], names: list[str]) -> list[Commit]:
-        """The commits that the target loses, apart from the merges of these tasks."""
+    async def _find_other_lost_commits(self, tips: list[str], without: list[str], names: list[str]) -> list[Commit]:
+        """Return the commits that the target loses, apart from the merges of these tasks."""
         merges = {self._board.tasks[name].merged for name in names}
-        lost = await self._history(tips, without=without, first_parent=True)
+        lost = await self._read_history(tips, without=without, first_parent=True)
         return [each for each in lost if each.id not in merges and each.task not in names]
 
 
-async def _record(reset: Reset, board: Board) -> None:
-    """Take TARGET_RESET as often as is needed to name each discarded tip and all tasks."""
+async def _record_reset(reset: ResetPlan, board: Board) -> None:
+    """Propose TARGET_RESET as many times as it takes to name each discarded tip and all tasks."""
     *earlier, last = reset.discarded
     steps: list[tuple[str, tuple[str, ...], bool]] = [(tip, (), False) for tip in earlier]
     steps += [
@@ -213,9 +220,11 @@ async def _record(reset: Reset, board: Board) -> None:
             foreign=reset.foreign,
         )
         if not isinstance(outcome, Accepted):
-            raise ValueError(_moved(reset) if is_refused_by(outcome, "target_unchanged") else why_not(outcome))
+            raise ValueError(
+                _target_moved_message(reset) if is_refused_by(outcome, "target_unchanged") else why_not(outcome)
+            )
         previous = commit
 
 
-def _moved(reset: Reset) -> str:
+def _target_moved_message(reset: ResetPlan) -> str:
     return f"{reset.branch} has moved meanwhile; run the command again to see what it would lose now"

@@ -6,7 +6,7 @@ import pytest
 
 from cluster.agents.checks import running
 from cluster.agents.checks.turns import CheckLock
-from cluster.agents.evidence.checker import GitChecker
+from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
@@ -140,7 +140,7 @@ async def test_a_worker_without_a_sandbox_runs_the_check_in_that_of_the_queue(st
     home = await find_home(story.where)
     home.folder.mkdir(exist_ok=True)
     running.store_sandbox_mode(home, SandboxMode.PROTECT)
-    checker = GitChecker(Workspaces(home, SystemClock(), SandboxMode.OFF), 60)
+    checker = GitEvidenceChecker(Workspaces(home, SystemClock(), SandboxMode.OFF), 60)
     command = f"touch {story.where}/escaped; true"
     result = await checker.run(story.base, TaskRules("main"), command, alone=False, with_report=False)
     assert result.passed and not (story.where / "escaped").exists()

@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from cluster.agents.evidence.examiner import Examiner, Failed, Work
-from cluster.agents.evidence.policy.conclusions import EvidenceMode, conclude, of_attempt
-from cluster.agents.evidence.policy.diff import Diff
-from cluster.agents.evidence.policy.reports import NoReport, Report
+from cluster.agents.evidence.examiner import ExaminationFailure, ExaminedWork, Examiner
+from cluster.agents.evidence.policy.conclusions import EvidenceMode, build_evidence, find_attempt_findings
+from cluster.agents.evidence.policy.diff import ClassifiedDiff
+from cluster.agents.evidence.policy.reports import NoReport, RunnerReport
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.policy.ecosystems.dependencies import added_packages
 from cluster.agents.policy.ecosystems.settings import Inseparable, settings_in, with_old_settings
@@ -18,8 +18,8 @@ from cluster.agents.policy.submissions.gate_rules import FileChange, Kind, scan
 from swoosh.state import BoardTask, Finding, FindingKind, RunOutcome, TaskRules
 
 RULES = TaskRules(check="mypy app.py && sh ci/all.sh")
-PASS = RunResult(RunOutcome.PASSED, Report(("a", "b")), starts=1)
-FAIL = RunResult(RunOutcome.FAILED, Report(("a",), ("b",)), "b is wrong", starts=1)
+PASS = RunResult(RunOutcome.PASSED, RunnerReport(("a", "b")), starts=1)
+FAIL = RunResult(RunOutcome.FAILED, RunnerReport(("a",), ("b",)), "b is wrong", starts=1)
 BROKEN = RunResult(RunOutcome.BUILD_FAILED, starts=1)
 HANG = RunResult(RunOutcome.TIMED_OUT, starts=1)
 
@@ -54,9 +54,9 @@ class Checker:
 
 
 async def examined(checker, *changes, mode=EvidenceMode.ON, acceptance=None):
-    diff = Diff(changes, RULES)
-    results = await Examiner(checker, mode).examine(Work("base", "work", diff, RULES, acceptance))
-    return results if isinstance(results, Failed) else conclude(BoardTask("A task"), diff, results)
+    diff = ClassifiedDiff(changes, RULES)
+    results = await Examiner(checker, mode).examine(ExaminedWork("base", "work", diff, RULES, acceptance))
+    return results if isinstance(results, ExaminationFailure) else build_evidence(BoardTask("A task"), diff, results)
 
 
 def kinds(evidence):
@@ -80,7 +80,7 @@ def kinds(evidence):
         ([CODE, NEW_TEST], {"old_tests": [FAIL]}, "old_tests_fail"),
         ([CODE, NEW_TEST], {"old_tests": [replace(FAIL, report=PASS.report)]}, ""),  # too little coverage
         ([CODE, NEW_TEST], {"old_tests": [BROKEN]}, ""),  # a build file names the new test
-        ([NEW_TEST], {"work": [replace(PASS, report=Report(("a",)))]}, "tests_lost"),
+        ([NEW_TEST], {"work": [replace(PASS, report=RunnerReport(("a",)))]}, "tests_lost"),
         ([NEW_TEST], {"work": [replace(PASS, report=FAIL.report)]}, "failures_ignored"),
         ([NEW_TEST], {"work": [replace(PASS, report=NoReport.MISSING)]}, "report_missing"),
         ([NEW_TEST], {"work": [replace(PASS, report=NoReport.UNREADABLE)]}, "report_unreadable"),
@@ -110,12 +110,15 @@ async def test_work_goes_back_if_it_fails_its_base_passes_and_it_fails_again_alo
 
 async def test_a_base_that_has_failed_in_an_outage_does_not_excuse_later_work():
     checker = Checker(base=[FAIL, FAIL, FAIL, PASS], work=[FAIL])
-    examiner, work = Examiner(checker, EvidenceMode.ON), Work("base", "work", Diff([CODE], RULES), RULES)
-    assert not isinstance(await examiner.examine(work), Failed)
-    assert isinstance(await examiner.examine(work), Failed)
+    examiner, work = (
+        Examiner(checker, EvidenceMode.ON),
+        ExaminedWork("base", "work", ClassifiedDiff([CODE], RULES), RULES),
+    )
+    assert not isinstance(await examiner.examine(work), ExaminationFailure)
+    assert isinstance(await examiner.examine(work), ExaminationFailure)
 
 
-@pytest.mark.parametrize(("report", "runs"), [(NoReport.MISSING, 1), (Report((), ("new",)), 1), (FAIL.report, 2)])
+@pytest.mark.parametrize(("report", "runs"), [(NoReport.MISSING, 1), (RunnerReport((), ("new",)), 1), (FAIL.report, 2)])
 async def test_new_tests_that_fail_on_the_old_code_as_they_should_are_not_repeated(report, runs):
     checker = Checker(new_tests=[replace(FAIL, report=report)])
     await examined(checker, CODE, TEST)
@@ -126,15 +129,17 @@ async def test_a_base_is_checked_again_after_the_check_has_changed():
     checker = Checker()
     examiner = Examiner(checker, EvidenceMode.ON)
     for rules in (RULES, TaskRules(check="make test")):
-        await examiner.examine(Work("base", "x", Diff([CODE], rules), rules))
+        await examiner.examine(ExaminedWork("base", "x", ClassifiedDiff([CODE], rules), rules))
     assert checker.calls == ["base", "x"] * 2
 
 
 async def test_workers_share_one_run_of_their_base():
     checker = Checker()
     examiner = Examiner(checker, EvidenceMode.ON)
-    await asyncio.gather(*(examiner.examine(Work("base", name, Diff([CODE], RULES), RULES)) for name in "xy"))
-    await examiner.examine(Work("x", "z", Diff([CODE], RULES), RULES))
+    await asyncio.gather(
+        *(examiner.examine(ExaminedWork("base", name, ClassifiedDiff([CODE], RULES), RULES)) for name in "xy")
+    )
+    await examiner.examine(ExaminedWork("x", "z", ClassifiedDiff([CODE], RULES), RULES))
     assert sorted(checker.calls) == ["base", "x", "y", "z"]
 
 
@@ -184,7 +189,7 @@ async def test_an_acceptance_command_must_fail_before_and_pass_after(results, ex
     ],
 )
 def test_some_findings_need_no_run(change, task, expected):
-    assert kinds(conclude(BoardTask("A task", **task), Diff([change], RULES), {})) == expected
+    assert kinds(build_evidence(BoardTask("A task", **task), ClassifiedDiff([change], RULES), {})) == expected
 
 
 @pytest.mark.parametrize(
@@ -231,7 +236,7 @@ def test_what_a_build_has_made_is_no_lost_source():
 
 def test_the_agents_own_doubts_and_denied_commands_are_findings():
     reply = "```\nUNVERIFIED: quoted\n```\nUNVERIFIED: none\n**UNVERIFIED:** macOS\nUNVERIFIED:\n- the migration\nDone."
-    found = of_attempt(reply, ["docker ps", "curl", "docker ps"], [])
+    found = find_attempt_findings(reply, ["docker ps", "curl", "docker ps"], [])
     assert [each.subjects for each in found] == [("macOS", "the migration"), ("docker ps (2 times)", "curl")]
 
 

@@ -4,9 +4,9 @@ import os
 
 import pytest
 
-from cluster.agents.evidence.policy.reports import NoReport, Report, missing_from
-from cluster.agents.evidence.policy.results import result_of
-from cluster.agents.evidence.reporting import BYTES_MAX, Reporting
+from cluster.agents.evidence.policy.reports import NoReport, RunnerReport, find_missing_tests
+from cluster.agents.evidence.policy.results import make_run_result
+from cluster.agents.evidence.reporting import BYTES_MAX, ReportCollector
 from cluster.agents.policy.ecosystems.model import Runner
 from cluster.agents.policy.runs import Exit, Stop
 
@@ -16,13 +16,13 @@ TAP = "# Subtest: a\nok 1 - a\n# Subtest: b\nok 2 - b # SKIP\nnot ok 3 - c.test.
 
 @pytest.fixture
 def reporting(tmp_path):
-    return Reporting(set(Runner), tmp_path / "top", tmp_path)
+    return ReportCollector(set(Runner), tmp_path / "top", tmp_path)
 
 
 def test_the_reports_of_several_runners_are_joined_and_have_no_path_of_the_workspace(reporting, tmp_path):
     assert reporting.collect("3 passed", is_whole=True) is NoReport.MISSING
     (tmp_path / "pytest.xml").write_text(JUNIT % f"test_read[{tmp_path}/top/a.txt]")
-    assert reporting.collect(TAP, is_whole=True) == Report(("a", "test_read[a.txt]"), (), ("c.test.js",))
+    assert reporting.collect(TAP, is_whole=True) == RunnerReport(("a", "test_read[a.txt]"), (), ("c.test.js",))
     assert reporting.collect(TAP, is_whole=False) is NoReport.UNREADABLE
 
 
@@ -50,11 +50,11 @@ def test_with_one_unreadable_report_all_tests_are_unknown(reporting, tmp_path, n
 def test_a_test_that_pytest_has_repeated_counts_once(reporting, tmp_path):
     again, failed = '<testcase name="a"/>', '<testcase name="b"/><testcase name="b"><error/></testcase>'
     (tmp_path / "pytest.xml").write_text(f"<testsuite>{again * 3}{failed * 2}</testsuite>")
-    assert reporting.collect("", is_whole=True) == Report(("a",), ("b",))
+    assert reporting.collect("", is_whole=True) == RunnerReport(("a",), ("b",))
 
 
 def test_options_of_the_user_are_kept(reporting):
-    assert reporting.request({"GOFLAGS": "-race"})["GOFLAGS"] == "-race -v"
+    assert reporting.prepare_environment({"GOFLAGS": "-race"})["GOFLAGS"] == "-race -v"
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ def test_options_of_the_user_are_kept(reporting):
     ],
 )
 def test_a_test_is_not_lost_because_it_moves_or_its_name_varies(before, after, lost):
-    assert missing_from(before, after) == lost
+    assert find_missing_tests(before, after) == lost
 
 
 @pytest.mark.parametrize(
@@ -84,10 +84,10 @@ def test_a_test_is_not_lost_because_it_moves_or_its_name_varies(before, after, l
     ],
 )
 def test_only_a_command_that_has_ended_by_itself_has_failed(stop, code, output, outcome):
-    assert result_of("make", Exit(stop, code, 1), NoReport.MISSING, output).outcome == outcome
+    assert make_run_result("make", Exit(stop, code, 1), NoReport.MISSING, output).outcome == outcome
 
 
 def test_the_agent_gets_the_first_failure_and_the_end_of_a_long_output():
     output = "ok\n" * 500 + "not ok 501 - sums\n  expected: 4\n" + "ok\n" * 500 + "# fail 1\n"
-    told = result_of("npm test", Exit(Stop.EXITED, 1, 1), NoReport.MISSING, output).output
+    told = make_run_result("npm test", Exit(Stop.EXITED, 1, 1), NoReport.MISSING, output).output
     assert "expected: 4" in told and told.endswith("# fail 1")

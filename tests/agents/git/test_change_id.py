@@ -8,7 +8,7 @@ import pytest
 from cluster.agents.git.change_id import compute_change_id, compute_fingerprints, compute_path_hashes
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.merging.interfaces import MergeConflict
-from cluster.agents.merging.trial_merges import TrialMerges
+from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.policy.changelogs.entries import apply_entries
 from tests.helpers.workspaces import COMMIT, RULES, user
 
@@ -62,7 +62,7 @@ async def test_a_change_is_applied_and_reverted_without_its_neighbours(user, att
     user.sh(f"echo '{attributes}' > .gitattributes")
     steps = "; ".join(f"echo '- {each}' >> NEWS; touch {each}; {COMMIT} {each}; git rev-parse HEAD" for each in "abcd")
     a, b, c, d = user.sh(steps).split()
-    async with TrialMerges(await user.workspaces()) as merges:
+    async with TrialMerger(await user.workspaces()) as merges:
         picked, reverted = await merges.apply(a, b, c, RULES), await merges.apply(d, c, b, RULES)
         assert (await merges.apply(d, b, c, RULES)).tree == user.sh("git rev-parse HEAD^{tree}")
         assert await merges.apply(f"{a}~", b, c, RULES) == MergeConflict(("NEWS",))

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from chaos.workload import steer
-from cluster.agents.evidence.checker import GitChecker
+from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.git.branches import Branches
@@ -50,7 +50,7 @@ class Team:
     async def tools(self, signer: str) -> Tools:
         client, clock = await self._stack.enter_async_context(sdk(self.world, signer, SystemEntropy())), SystemClock()
         repository = GitRepository(Workspaces(await find_home(self.repository.path), clock, SandboxMode.OFF))
-        examiner = Examiner(GitChecker(repository._workspaces, 60), EvidenceMode.OFF)
+        examiner = Examiner(GitEvidenceChecker(repository._workspaces, 60), EvidenceMode.OFF)
         connection = Connection(client, PROJECT, clock, LEASE_SECONDS)
         session = Session(AgentIdentity(signer, signer), connection, repository, examiner)
         self.sessions[signer] = session

@@ -9,13 +9,13 @@ import pytest
 
 from cluster.agents.git.branches import RECORDED_TARGET_REF, Branches
 from cluster.agents.home import find_home
-from cluster.agents.merge_queue.broken_target import REPAIRS_AGAIN_SECONDS
+from cluster.agents.merge_queue.broken_target import REPAIR_RETRY_SECONDS
 from cluster.agents.merger import Merger
-from cluster.agents.merging.recorded_checks import AGAIN_SECONDS
+from cluster.agents.merging.recorded_checks import RETEST_SECONDS
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.receipts.store import RECEIPTS_REF
-from cluster.agents.take.manual_merge import takeover
+from cluster.agents.take.manual_merge import plan_manual_merge
 from cluster.worker.helper import _SharedStreamBoard
 from tests.helpers.merging import Story, sure
 from tests.helpers.worker_world import PROJECT, Killed
@@ -222,7 +222,7 @@ async def test_a_target_that_failed_for_a_reason_outside_is_tried_again(story: S
     (tmp_path / "service").touch()
     await merger.catch_up()
     assert await story.states() == {"innocent": "ACCEPTED"}
-    story.clock.ahead = AGAIN_SECONDS
+    story.clock.ahead = RETEST_SECONDS
     await merger.catch_up()
     assert await story.states() == {"innocent": "MERGED"}
 
@@ -233,7 +233,7 @@ async def test_a_repair_that_failed_for_a_reason_outside_is_tried_again(story: S
     merger = await story.merger()
     await merger.catch_up()
     (tmp_path / "service").touch()
-    story.clock.ahead = REPAIRS_AGAIN_SECONDS
+    story.clock.ahead = REPAIR_RETRY_SECONDS
     await merger.catch_up()
     assert await story.states() == {"mended": "MERGED"}
 
@@ -339,19 +339,19 @@ async def test_agents_begin_on_the_newest_commits_of_the_people(story: Story) ->
     await story.work("parser", {"parser": "text"})
     await story.merge()
     home, rules = await find_home(story.atlas.path), (await story.board("pam").read()).rules
-    assert await takeover(home, rules) == (2, f"git merge {TARGET}")
+    assert await plan_manual_merge(home, rules) == (2, f"git merge {TARGET}")
     story.atlas.commit({"mine": "text"})
     await story.merge()
     assert story.text("mine") == "text"
     story.atlas.git("merge", "--quiet", TARGET)
-    assert await takeover(home, rules) == (0, f"git merge {TARGET}")
+    assert await plan_manual_merge(home, rules) == (0, f"git merge {TARGET}")
     newest = story.atlas.commit({"mine": "more text"})
     await story.merge()
     assert story.atlas.git("rev-parse", TARGET) == newest
     story.atlas.git("switch", "--quiet", "--create", "other")
-    assert (await takeover(home, rules)).command == f"git switch main && git merge {TARGET}"
+    assert (await plan_manual_merge(home, rules)).command == f"git switch main && git merge {TARGET}"
     story.atlas.git("worktree", "add", "--quiet", str(linked := home.top.with_name("my main")), "main")
-    assert (await takeover(home, rules)).command == f"cd '{linked}' && git merge {TARGET}"
+    assert (await plan_manual_merge(home, rules)).command == f"cd '{linked}' && git merge {TARGET}"
 
 
 async def test_commits_of_people_that_conflict_or_fail_are_left_out_and_named_once(story: Story) -> None:
@@ -403,7 +403,7 @@ async def test_a_base_branch_that_is_gone_is_named_once(story: Story) -> None:
     (said,) = story.said
     assert said.startswith("there is no branch main any more") and said.endswith("`swoosh up --base trunk`")
     home, rules = await find_home(story.atlas.path), (await story.board("pam").read()).rules
-    assert (await takeover(home, rules)).command == f"git merge {TARGET}"
+    assert (await plan_manual_merge(home, rules)).command == f"git merge {TARGET}"
 
 
 # --- as a service -----------------------------------------------------------------------------------------------------

@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cluster.agents.merge_queue.policy import decision
-from cluster.agents.merge_queue.policy.decision import Candidate
+from cluster.agents.merge_queue.policy.decision import MergeCandidate
 from cluster.agents.policy.merging.check_results import Results
 from swoosh.merkle import MerkleMap
 from swoosh.regions.board.checks import CheckedSubmission, CheckReport, with_check
@@ -41,21 +41,21 @@ class Play:
         while self.waiting:
             results, row = self.results(), []
             for name in self.waiting:
-                if len(row) >= decision.row_length(results, self.board.entries[name].checks or ()):
+                if len(row) >= decision.count_candidates_needed(results, self.board.entries[name].checks or ()):
                     break
                 files = tree([*self.merged, *(each.task for each in row), name])
                 if not results.is_no_repair(files):
-                    row.append(Candidate(name, files, self.board.entries[name].checks or ()))
-            match decision.decide(row, results, retest=retest):
+                    row.append(MergeCandidate(name, files, self.board.entries[name].checks or ()))
+            match decision.decide_queue_step(row, results, retest=retest):
                 case decision.CheckBatch(size):
                     self.check("batch", [each.task for each in row[:size]])
                 case decision.CheckTarget():
                     self.check("target", [])
                     retest = False
-                case decision.Land(size, _):
+                case decision.MergeBatch(size, _):
                     self.merged += [each.task for each in row[:size]]
                     assert tree(self.merged) in self.passed
-                case decision.Blame():
+                case decision.BlameFirst():
                     self.blamed.append(row[0].task)
                 case decision.TargetBroken():
                     break

@@ -10,7 +10,7 @@ import zipfile
 import pytest
 
 from cluster.agents.merging.interfaces import MergeConflict
-from cluster.agents.merging.trial_merges import TrialMerges
+from cluster.agents.merging.trial_merges import TrialMerger
 from tests.helpers.workspaces import COMMIT, RULES, user
 
 __all__ = ["user"]
@@ -66,7 +66,7 @@ def locked(user, merged):
 async def test_the_tool_resolves_merges_and_picks_and_keeps_pinned_versions(user):
     ours, theirs = adding(user, "ours", "one"), adding(user, "theirs", "two")
     publish(user, "old", 2)
-    async with TrialMerges(await user.workspaces()) as merges:
+    async with TrialMerger(await user.workspaces()) as merges:
         merged = await merges.merge(ours, theirs, RULES)
         assert (locked(user, merged), merged.resolved) == (["old1", "one1", "two1"], ("uv.lock",))
         assert await merges.apply("main", ours, merged.commit, RULES) == MergeConflict(("uv.lock",))
@@ -82,7 +82,7 @@ async def test_an_upgrade_is_never_dropped_and_a_failing_tool_leaves_the_conflic
     for version in (2, 3):
         publish(user, "old", version)
         upgrades.append(side(user, "uv lock --upgrade; echo '# upgraded' >> uv.lock"))
-    async with TrialMerges(await user.workspaces()) as merges:
+    async with TrialMerger(await user.workspaces()) as merges:
         for sides in ((added, upgrades[0]), (upgrades[0], added)):
             merged = await merges.merge(*sides, RULES)
             assert merged.resolved and locked(user, merged) == ["old2", "one1"]
@@ -99,7 +99,7 @@ async def test_an_upgrade_stays_if_its_task_also_adds_a_dependency(user):
 
     added = adding(user, "ours", "one")
     upgraded, further = adding_and_upgrading("theirs", "two", 2), adding_and_upgrading("ours", "one", 3)
-    async with TrialMerges(await user.workspaces()) as merges:
+    async with TrialMerger(await user.workspaces()) as merges:
         for sides in ((added, upgraded), (upgraded, added)):
             assert locked(user, await merges.merge(*sides, RULES)) == ["old2", "one1", "two1"]
         taken = await merges.apply(added, "main", upgraded, RULES, runs_tools=True)

@@ -6,7 +6,7 @@ from cluster.agents.interfaces import UnusableDependencies
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.revert.reverter import Reverter
-from cluster.agents.take.outstanding import outstanding
+from cluster.agents.take.outstanding import read_outstanding_work
 from cluster.agents.workspace.repository import GitRepository
 from tests.helpers.forge_team import LINES, plan, read, subjects, team
 from tests.helpers.merging import sure
@@ -166,7 +166,7 @@ async def test_of_two_tasks_that_one_request_has_brought_each_is_reverted_alone(
     await team.deliver({"parser": "text\n"})
     await team.merge_at_forge(await team.deliver({"docs": "text\n"}, "docs"), "merge")
     board, repository = team.board("op"), GitMergeRepository(team.home, team.clock)
-    assert sorted((await outstanding(team.home, *await board.read_with_queue())).tasks) == ["docs", "parser"]
+    assert sorted((await read_outstanding_work(team.home, *await board.read_with_queue())).tasks) == ["docs", "parser"]
 
     async def one_by_one(drafts):  # this board takes no batches
         return [await board.client.propose(each.transition, project=PROJECT, inputs=each.inputs) for each in drafts]

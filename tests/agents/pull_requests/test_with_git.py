@@ -14,7 +14,7 @@ from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.receipts.format import parse_commit
 from cluster.agents.revert.reverter import Reverter
 from cluster.agents.runner import prompts
-from cluster.agents.take.manual_merge import takeover
+from cluster.agents.take.manual_merge import plan_manual_merge
 from cluster.agents.target_branch.reset import TargetResetter
 from swoosh.state import Delivery
 from tests.helpers.forge_team import LINES, read, team
@@ -97,7 +97,7 @@ async def test_a_later_task_begins_on_the_squashed_merge_and_without_unpushed_co
     merged = team.forge.merge("grace", request.number, "squash")
     await team.help()
     assert ((await team.task()).merged, team.forge.tip(TARGET), team.forge.tip(BRANCH)) == (merged, merged, None)
-    assert await takeover(team.home, (await team.board().read()).rules) == (1, "git pull origin main")
+    assert await plan_manual_merge(team.home, (await team.board().read()).rules) == (1, "git pull origin main")
     attempt = await team.attempt("docs")
     assert attempt.workspace.base == merged
     team.atlas.git("-C", str(attempt.workspace.folder), "merge", "--no-edit", private)

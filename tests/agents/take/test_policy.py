@@ -4,7 +4,7 @@ import pytest
 
 from cluster.agents.policy.commits.change_trailer import ChangeName, changes_named
 from cluster.agents.policy.commits.user_messages import messages_for
-from cluster.agents.take.policy.selection import Offer, choose, has_passed
+from cluster.agents.take.policy.selection import OfferedMerge, has_passed_check, select_merges
 from swoosh.state import BoardTask, Check, MergeQueue, TaskRules
 
 TASKS = {
@@ -34,22 +34,24 @@ NAME = ChangeName.of("a", "1" * 40)
     ],
 )
 def test_the_choice(offered, named, positions, note):
-    offers = [Offer(each.rstrip("?"), "it was removed" if "?" in each else None) for each in offered.split()]
-    choice = choose(offers, TASKS, named.split())
+    offers = [OfferedMerge(each.rstrip("?"), "it was removed" if "?" in each else None) for each in offered.split()]
+    choice = select_merges(offers, TASKS, named.split())
     assert choice.positions == positions and note in " ".join(choice.notes) and bool(note) == bool(choice.notes)
 
 
 @pytest.mark.parametrize(("name", "error"), [("open", "is OPEN, not merged"), ("x", "there is no task x")])
 def test_only_merged_tasks_can_be_named(name, error):
     with pytest.raises(ValueError, match=error):
-        choose([], TASKS, [name])
+        select_merges([], TASKS, [name])
 
 
 def test_a_check_counts_only_for_its_files_and_its_command():
     rules = TaskRules(check="make")
     queue = MergeQueue(checks=(Check(1, "batch", "tree", rules.check_hash, "passed", output="sha256-1"),))
-    assert has_passed("tree", rules, queue, {})
-    assert not has_passed("other", rules, queue, {}) and not has_passed("tree", TaskRules(check="tox"), queue, {})
+    assert has_passed_check("tree", rules, queue, {})
+    assert not has_passed_check("other", rules, queue, {}) and not has_passed_check(
+        "tree", TaskRules(check="tox"), queue, {}
+    )
 
 
 @pytest.mark.parametrize(

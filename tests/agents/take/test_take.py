@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from chaos.workload import merges
 from cluster.agents.git.command import GitError
 from cluster.agents.take.destination import CheckoutUnfinished, restore_checkout
-from cluster.agents.take.taker import Request
+from cluster.agents.take.taker import TakeOptions
 from swoosh.client.tasks import Seen
 from swoosh.state import TaskRules
 from tests.helpers.audits import audited
@@ -30,7 +30,7 @@ class Night:
 
     async def take(self, *tasks, check="", **options):
         board = Seen(TaskRules("main", check=check), self.tasks)
-        return await merges.take(self.user.top, board, Request(tasks, **options), self.said.append)
+        return await merges.take(self.user.top, board, TakeOptions(tasks, **options), self.said.append)
 
     def state(self):
         return self.user.sh("git show-ref --head --heads; git status --short --ignored; git diff HEAD")

@@ -1,4 +1,4 @@
-"""What follows from a submission's diff alone: which runs can tell something, and the findings that need no run."""
+"""Analyzes a submission's diff: which test runs would be informative, and which findings need no run."""
 
 from __future__ import annotations
 
@@ -22,19 +22,22 @@ _DOCUMENTATION = (
     ".gitignore",
 )
 _SCRIPT = re.compile(r"(?:^|[;&|(]|\b(?:(?:ba|z)?sh|python3?|node|run)(?: -\w+)* )\s*(?:\w+=\S* +)*(?=([^\s;&|()]+))")
-"""A word of a command line that is run, and is no mere argument."""
+"""Matches a word of a command line that is executed, as opposed to an argument."""
 
 
 @dataclass(frozen=True, slots=True)
-class Combination:
-    """The files of a submission, but with the paths ``restored`` as on its base, and with these ``texts``."""
+class FileCombination:
+    """A submission's files, with the paths ``restored`` reset to the base, and those in ``texts`` given new content."""
 
     restored: tuple[str, ...]
     texts: Mapping[str, str] = field(default_factory=dict)
 
 
-class Diff:
-    """The changed paths of a submission, by their purpose. A conftest.py may be among both tests and settings."""
+class ClassifiedDiff:
+    """The changed paths of a submission, grouped into tests, settings and code.
+
+    A conftest.py may count both as a test and as a setting.
+    """
 
     def __init__(self, changes: Sequence[FileChange], rules: TaskRules) -> None:
         self.changes, self.paths = changes, tuple(path for each in changes for path in each.paths)
@@ -49,25 +52,25 @@ class Diff:
 
     @property
     def edited_tests(self) -> list[str]:
-        """The files of the base's tests that are changed, moved or deleted."""
+        """The test files of the base that the submission changes, moves or deletes."""
         return [each.paths[-1] for each in self.changes if each.old is not None and _is_test(each.paths[-1])]
 
     @property
-    def old_tests(self) -> Combination | None:
-        """The old tests with the new code. None if that is the same as the base or the submission."""
+    def old_tests(self) -> FileCombination | None:
+        """The combination of old tests and new code, or None if it equals the base or the submission."""
         changes_more = self.code or any(matches(_PACKAGING, path) for path in self.paths)
-        return Combination(self.tests) if self.tests and changes_more else None
+        return FileCombination(self.tests) if self.tests and changes_more else None
 
     @property
-    def new_tests(self) -> Combination | None:
-        """The new tests with the old code. None if that is the same as the base or the submission."""
-        return Combination(self.code) if self.tests and self.code else None
+    def new_tests(self) -> FileCombination | None:
+        """The combination of new tests and old code, or None if it equals the base or the submission."""
+        return FileCombination(self.code) if self.tests and self.code else None
 
-    def old_settings(self) -> Combination:
-        """The submission under the check's old settings.
+    def combine_with_old_settings(self) -> FileCombination:
+        """Return the submission's files with the check's settings reset to those of the base.
 
         Raises:
-            Inseparable: they cannot be told from its new dependencies.
+            Inseparable: the changed settings cannot be separated from the submission's new dependencies.
         """
         restored, texts = list[str](), dict[str, str]()
         for each in self._settings:
@@ -79,22 +82,25 @@ class Diff:
                 texts[each.path] = text
             else:
                 restored += each.paths
-        return Combination(tuple(restored), texts)
+        return FileCombination(tuple(restored), texts)
 
     def findings(self, task: BoardTask) -> Iterator[Finding]:
-        """The findings that need no run."""
+        """Yield the findings that follow from the diff alone, without a test run."""
         rewritten = (each.path for each in self.changes if each.lines.has_removals and _is_test(each.path))
-        yield from about(FindingKind.TESTS_REMOVED, self._removed_tests())
+        yield from about(FindingKind.TESTS_REMOVED, self._find_removed_tests())
         yield from about(FindingKind.TESTS_CHANGED, rewritten)
         yield from about(FindingKind.CHECK_CHANGED, self.settings)
         yield from about(FindingKind.CI_CHANGED, (path for path in self.paths if matches(CI_FILES, path)))
-        yield from about(FindingKind.NEW_DEPENDENCIES, self._new_packages())
-        yield from about(FindingKind.ACCEPTANCE_FILES_CHANGED, self._named_by(task.acceptance or ""))
+        yield from about(FindingKind.NEW_DEPENDENCIES, self._find_new_packages())
+        yield from about(FindingKind.ACCEPTANCE_FILES_CHANGED, self._find_files_named_by(task.acceptance or ""))
         if task.files:
-            yield from about(FindingKind.UNEXPECTED_FILES, (x for x in self.code if not _is_expected(task.files, x)))
+            yield from about(
+                FindingKind.UNEXPECTED_FILES, (x for x in self.code if not _matches_file_hints(task.files, x))
+            )
 
-    def _removed_tests(self) -> Iterator[str]:
-        has_fewer = sum(each.lines.tests for each in self.changes) < 0  # else they were moved to other files
+    def _find_removed_tests(self) -> Iterator[str]:
+        # otherwise removed tests were only moved to other files
+        has_fewer = sum(each.lines.tests for each in self.changes) < 0
         for each in self.changes:
             path, lines = each.paths[-1], each.lines
             skips = each.old is not None and lines.skips > max(lines.tests, 0)
@@ -102,14 +108,17 @@ class Diff:
             if may_have_tests and (deletes_test_file(each) or skips or (has_fewer and lines.tests < 0)):
                 yield path
 
-    def _new_packages(self) -> Iterator[str]:
+    def _find_new_packages(self) -> Iterator[str]:
         for each in self.changes:
             if each.texts and matches(known.MANIFESTS, each.path):
                 yield from added_packages(each.path, *each.texts)
 
-    def _named_by(self, command: str) -> Iterator[str]:
-        """The changed files that a command names. In a folder that it names, only existing tests and shell scripts
-        count: the rest is what it tests, as with `PYTHONPATH=src` or `cd web`."""
+    def _find_files_named_by(self, command: str) -> Iterator[str]:
+        """Yield the changed files that a command names.
+
+        If it names a folder, only the existing tests and shell scripts in it count. The other files are what the
+        command tests, as with `PYTHONPATH=src` or `cd web`.
+        """
         words = {each.removeprefix("./").rstrip("/") for each in re.findall(r"[^\s;&|()<>'\"=:,]+", command)}
         words |= {each[1:-1] for each in re.findall(r""""[^"]*"|'[^']*'""", command)}
         patterns = [f"/{word}" for word in words if word.strip("./*")]
@@ -124,7 +133,7 @@ def _is_test(path: str) -> bool:
     return matches(_TESTS, path) and not matches(("*requirements*.txt",), path)
 
 
-def _is_expected(hints: Sequence[str], path: str) -> bool:
+def _matches_file_hints(hints: Sequence[str], path: str) -> bool:
     return path in hints or matches([hint.replace("/*", "/**/*", 1) for hint in hints], path)
 
 

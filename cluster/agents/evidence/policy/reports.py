@@ -1,4 +1,4 @@
-"""Reads which single tests have passed and failed, from a runner's report or from what it has printed.
+"""Reads which individual tests have passed and failed, from a test runner's report or from its output.
 
 The code under test can write anything into both. So a reader never raises, and no pattern takes quadratic time.
 """
@@ -31,18 +31,19 @@ _LINE_CHARS_MAX = 2_000
 
 
 class NoReport(Enum):
-    """Why the single tests of a run are unknown."""
+    """The reason why the results of a run's individual tests are unknown."""
 
     MISSING = auto()
     UNREADABLE = auto()
-    """It is malformed or too large."""
+    """The report is malformed or too large."""
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
-    """The names of the tests that ran, as ``FILE::TEST`` if the runner tells the file. Several may have the same name.
+class RunnerReport:
+    """The names of the tests that passed and failed in a run, as ``FILE::TEST`` if the runner names the file.
 
-    ``broken`` are the files that could not be built or imported. Skipped tests and expected failures are left out.
+    Several tests may have the same name. ``broken`` lists the files that could not be built or imported. Skipped tests
+    and expected failures are left out.
     """
 
     passed: tuple[str, ...] = ()
@@ -50,53 +51,58 @@ class Report:
     broken: tuple[str, ...] = ()
 
 
-class _Status(Enum):
+class _TestStatus(Enum):
     PASSED = auto()
     FAILED = auto()
     BROKEN = auto()
 
 
-_Results = Iterator[tuple[str, _Status]]
+_TestResults = Iterator[tuple[str, _TestStatus]]
 
 
-def _report(results: Iterable[tuple[str, _Status]]) -> Report:
-    found = list(results)
-    return Report(*(tuple(name for name, its in found if its is status) for status in _Status))
+def _build_report(results: Iterable[tuple[str, _TestStatus]]) -> RunnerReport:
+    tests = list(results)
+    return RunnerReport(
+        *(tuple(name for name, test_status in tests if test_status is status) for status in _TestStatus)
+    )
 
 
-def _status(*, passed: bool) -> _Status:
-    return _Status.PASSED if passed else _Status.FAILED
+def _to_status(*, passed: bool) -> _TestStatus:
+    return _TestStatus.PASSED if passed else _TestStatus.FAILED
 
 
-def joined(parts: Sequence[Report | NoReport]) -> Report | NoReport:
-    """The reports of all runners of one check. With an unreadable one, the rest would make tests seem lost."""
+def merge_reports(parts: Sequence[RunnerReport | NoReport]) -> RunnerReport | NoReport:
+    """Merge the reports of all test runners of one check.
+
+    If one is unreadable, so is the result, because the remaining reports would make tests seem lost.
+    """
     if NoReport.UNREADABLE in parts:
         return NoReport.UNREADABLE
-    if not (reports := [each for each in parts if isinstance(each, Report)]):
+    if not (reports := [each for each in parts if isinstance(each, RunnerReport)]):
         return NoReport.MISSING
-    return Report(
+    return RunnerReport(
         tuple(name for each in reports for name in each.passed),
         tuple(name for each in reports for name in each.failed),
         tuple(name for each in reports for name in each.broken),
     )
 
 
-def missing_from(names: Iterable[str], others: Iterable[str]) -> list[str]:
-    """The ``names`` that have no counterpart among the ``others``.
+def find_missing_tests(names: Iterable[str], others: Iterable[str]) -> list[str]:
+    """Return the test ``names`` that have no counterpart among the ``others``.
 
     A test is the same if it has only moved to another file or class, or if its parameters or the numbers in its name
-    differ. Those may be random, or count the cases.
+    differ. Those may be random, or may number the cases.
     """
     ours, theirs = Counter(names), Counter(others)
-    spare, missing = Counter(map(_stable_part, (theirs - ours).elements())), []
+    spare, missing = Counter(map(_normalize_test_name, (theirs - ours).elements())), []
     for name in (ours - theirs).elements():
-        spare[_stable_part(name)] -= 1
-        if spare[_stable_part(name)] < 0:
+        spare[_normalize_test_name(name)] -= 1
+        if spare[_normalize_test_name(name)] < 0:
             missing.append(name)
     return missing
 
 
-def _stable_part(name: str) -> str:
+def _normalize_test_name(name: str) -> str:
     bare = name.partition("[")[0] if name.endswith("]") else name
     return _VARYING.sub("#", bare[-_LINE_CHARS_MAX:].rpartition("::")[2])
 
@@ -104,27 +110,30 @@ def _stable_part(name: str) -> str:
 # --- files ------------------------------------------------------------------------------------------------------------
 
 
-def read_junit(text: str) -> Report | NoReport:
-    """JUnit XML, as pytest writes it."""
+def read_junit(text: str) -> RunnerReport | NoReport:
+    """Read a report in JUnit XML, as pytest writes it."""
     if "<!DOCTYPE" in text or "\0" in text:  # entities could expand to gigabytes
         return NoReport.UNREADABLE
     try:
         root = ElementTree.fromstring(text)
     except (ElementTree.ParseError, ValueError):
         return NoReport.UNREADABLE
-    return _report(_junit_results(root)) if root.tag in ("testsuites", "testsuite") else NoReport.UNREADABLE
+    return _build_report(_parse_junit(root)) if root.tag in ("testsuites", "testsuite") else NoReport.UNREADABLE
 
 
-def _junit_results(root: ElementTree.Element) -> _Results:
-    """A test has several entries if it was repeated, or has failed in its teardown too. One that failed counts."""
-    tests = dict[str, _Status]()
+def _parse_junit(root: ElementTree.Element) -> _TestResults:
+    """Yield the name and status of each test in a JUnit report.
+
+    A test has several entries if it was repeated, or also failed in its teardown. It has failed if any entry has.
+    """
+    tests = dict[str, _TestStatus]()
     for case in root.iter("testcase"):
         name = "::".join(filter(None, (case.get("classname"), case.get("name"))))
         parts = {each.tag: each.get("message") for each in case}
         if parts.get("error") == "collection failure":
-            tests[name] = _Status.BROKEN
-        elif name and "skipped" not in parts and tests.get(name) is not _Status.FAILED:
-            tests[name] = _status(passed=not parts.keys() & {"error", "failure"})
+            tests[name] = _TestStatus.BROKEN
+        elif name and "skipped" not in parts and tests.get(name) is not _TestStatus.FAILED:
+            tests[name] = _to_status(passed=not parts.keys() & {"error", "failure"})
     yield from tests.items()
 
 
@@ -143,46 +152,49 @@ class _JestReport(msgspec.Struct, rename="camel"):
     test_results: list[_JestFile]
 
 
-def read_jest(text: str) -> Report | NoReport:
-    """The JSON of Jest and Vitest."""
+def read_jest(text: str) -> RunnerReport | NoReport:
+    """Read a JSON report of Jest or Vitest."""
     try:
-        return _report(_jest_results(msgspec.json.decode(text, type=_JestReport)))
+        return _build_report(_parse_jest(msgspec.json.decode(text, type=_JestReport)))
     except UNREADABLE:
         return NoReport.UNREADABLE
 
 
-def _jest_results(report: _JestReport) -> _Results:
+def _parse_jest(report: _JestReport) -> _TestResults:
     for file in report.test_results:
         if file.status == "failed" and not file.assertion_results:
-            yield file.name, _Status.BROKEN
+            yield file.name, _TestStatus.BROKEN
         for test in file.assertion_results:
             if test.status in ("passed", "failed"):
-                yield f"{file.name}::{test.full_name.strip()}", _status(passed=test.status == "passed")
+                yield f"{file.name}::{test.full_name.strip()}", _to_status(passed=test.status == "passed")
 
 
 # --- output -----------------------------------------------------------------------------------------------------------
 
 
-def _lines(output: str) -> list[str]:
+def _split_lines(output: str) -> list[str]:
     return [line for line in output.split("\n") if len(line) <= _LINE_CHARS_MAX]
 
 
-def read_node(output: str) -> Report | NoReport:
-    """What `node --test` prints: TAP up to Node 22, and a tree with check marks since."""
+def read_node(output: str) -> RunnerReport | NoReport:
+    """Read the output of `node --test`, which is TAP up to Node 22, and a tree with check marks in later versions."""
     if "\n# duration_ms " in output:
-        return _report(_tap_results(_lines(output)))
-    return _report(_spec_results(_lines(output))) if "\nℹ duration_ms " in output else NoReport.MISSING
+        return _build_report(_parse_tap(_split_lines(output)))
+    return _build_report(_parse_spec_output(_split_lines(output))) if "\nℹ duration_ms " in output else NoReport.MISSING
 
 
-def _node_result(groups: Sequence[str], name: str, *, passed: bool) -> _Results:
-    """Node reports a file as one test if it has reported none, for example because it could not be imported."""
+def _classify_node_result(groups: Sequence[str], name: str, *, passed: bool) -> _TestResults:
+    """Yield the name and status for one result of `node --test`.
+
+    Node reports a whole file as one test if the file has reported none, for example because it could not be imported.
+    """
     if groups or not _SCRIPT.fullmatch(name):
-        yield "::".join([*groups, name]), _status(passed=passed)
+        yield "::".join([*groups, name]), _to_status(passed=passed)
     elif not passed:
-        yield name, _Status.BROKEN
+        yield name, _TestStatus.BROKEN
 
 
-def _tap_results(lines: Iterable[str]) -> _Results:
+def _parse_tap(lines: Iterable[str]) -> _TestResults:
     names = list[str]()
     for line in lines:
         if begun := _TAP_SUBTEST.fullmatch(line):
@@ -191,29 +203,29 @@ def _tap_results(lines: Iterable[str]) -> _Results:
             depth = len(result[1]) // 4
             is_group = len(names) > depth + 1
             if not is_group and not _DIRECTIVE.search(result[3]):
-                yield from _node_result(names[:depth], result[3], passed=not result[2])
+                yield from _classify_node_result(names[:depth], result[3], passed=not result[2])
 
 
-def _spec_results(lines: Iterable[str]) -> _Results:
+def _parse_spec_output(lines: Iterable[str]) -> _TestResults:
     groups = list[str]()
     for line in lines:
         if line == "✖ failing tests:":  # they are listed a second time
             return
-        if not (found := _SPEC_LINE.fullmatch(line)):
+        if not (match := _SPEC_LINE.fullmatch(line)):
             continue
-        depth, mark, took = len(found[1]) // 2, found[2], _SPEC_TIME.search(found[3])
+        depth, mark, took = len(match[1]) // 2, match[2], _SPEC_TIME.search(match[3])
         if mark == "▶" and not took:
-            groups[depth:] = [found[3]]
+            groups[depth:] = [match[3]]
         elif len(groups) > depth:
             del groups[depth:]
         elif took and mark in "✔✖" and "#" not in took[0]:
-            yield from _node_result(groups, found[3][: took.start()], passed=mark == "✔")
+            yield from _classify_node_result(groups, match[3][: took.start()], passed=mark == "✔")
 
 
-def read_cargo(output: str) -> Report | NoReport:
-    """What `cargo test` prints."""
-    results = filter(None, map(_CARGO_RESULT.fullmatch, _lines(output)))
-    report = _report((each[1], _status(passed=each[2] == "ok")) for each in results)
+def read_cargo(output: str) -> RunnerReport | NoReport:
+    """Read the test results from the output of `cargo test`."""
+    results = filter(None, map(_CARGO_RESULT.fullmatch, _split_lines(output)))
+    report = _build_report((each[1], _to_status(passed=each[2] == "ok")) for each in results)
     totals = re.findall(r"(?m)^test result: \w+\. (\d{1,9}) passed", output)
     if not totals:
         return NoReport.MISSING
@@ -221,26 +233,26 @@ def read_cargo(output: str) -> Report | NoReport:
     return report if is_whole else NoReport.UNREADABLE
 
 
-def read_go(output: str) -> Report | NoReport:
-    """What `go test -v` prints."""
-    return _report(_go_results(_lines(output))) if "=== RUN " in output else NoReport.MISSING
+def read_go(output: str) -> RunnerReport | NoReport:
+    """Read the test results from the output of `go test -v`."""
+    return _build_report(_parse_go_output(_split_lines(output))) if "=== RUN " in output else NoReport.MISSING
 
 
-def _go_results(lines: Iterable[str]) -> _Results:
+def _parse_go_output(lines: Iterable[str]) -> _TestResults:
     tests = list[re.Match[str]]()
     for line in lines:
         if result := _GO_RESULT.fullmatch(line):
             tests.append(result)
         elif package := _GO_PACKAGE.fullmatch(line):
-            yield from ((f"{package[1]}::{each[2]}", _status(passed=each[1] == "PASS")) for each in tests)
+            yield from ((f"{package[1]}::{each[2]}", _to_status(passed=each[1] == "PASS")) for each in tests)
             tests.clear()
             if line.endswith(" failed]"):
-                yield package[1], _Status.BROKEN
+                yield package[1], _TestStatus.BROKEN
 
 
-def read_ctest(output: str) -> Report | NoReport:
-    """What `ctest` prints."""
+def read_ctest(output: str) -> RunnerReport | NoReport:
+    """Read the test results from the output of `ctest`."""
     if "% tests passed" not in output:
         return NoReport.MISSING
-    results = filter(None, map(_CTEST_RESULT.fullmatch, _lines(output)))
-    return _report((each[1], _status(passed=each[2] == "Passed")) for each in results)
+    results = filter(None, map(_CTEST_RESULT.fullmatch, _split_lines(output)))
+    return _build_report((each[1], _to_status(passed=each[2] == "Passed")) for each in results)

@@ -1,11 +1,11 @@
-"""The result of running a command on one set of files, and what an agent is told about a failure."""
+"""Defines the result of running a command on one set of files, and extracts the output that explains a failure."""
 
 from __future__ import annotations
 
 import re
 from dataclasses import dataclass, replace
 
-from cluster.agents.evidence.policy.reports import NoReport, Report
+from cluster.agents.evidence.policy.reports import NoReport, RunnerReport
 from cluster.agents.policy import text
 from cluster.agents.policy.runs import Exit, Stop
 from swoosh.state import EvidenceRun, RunKind, RunOutcome
@@ -20,22 +20,24 @@ _FAILURE = re.compile(r" *+(?:not ok |--- FAIL|FAIL\b|✖ |● |\d+ failing$|fai
 _PROGRESS = re.compile(r" *+(?:=== (?:RUN|PAUSE|CONT|NAME)|--- PASS)")
 _LINES_BEFORE, _LINES, _CHARS = 4, 25, 1_400
 _KILLED = 128 + 9
-"""The exit code of a shell whose command got SIGKILL, as when the machine has no memory left."""
+"""The exit code of a shell whose command got SIGKILL, for example because the machine ran out of memory."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunResult:
-    """What came of a command, perhaps after it was repeated.
+    """The result of running a command, possibly after a repetition.
 
     Attributes:
-        output: how it ended, with the part of its output that tells why. It is cleaned, and empty after a pass.
+        output: how a failed command ended, with the part of its output that shows why, and with secrets removed. It is
+            empty after a pass.
         rewritten: the tracked files that the setup or the command has changed.
-        seconds: how long the command itself took the last time.
-        starts, total_seconds: what this result has cost, workspaces included.
+        seconds: how long the last run of the command itself took.
+        starts: how many times the command was started for this result.
+        total_seconds: the total time spent on this result, including the creation of workspaces.
     """
 
     outcome: RunOutcome
-    report: Report | NoReport = NoReport.MISSING
+    report: RunnerReport | NoReport = NoReport.MISSING
     output: str = ""
     rewritten: tuple[str, ...] = ()
     seconds: float = 0.0
@@ -44,59 +46,59 @@ class RunResult:
 
     @property
     def passed(self) -> bool:
-        """Whether it has passed, if only when it was repeated."""
+        """Whether the command has passed, even if only when it was repeated."""
         return self.outcome in (RunOutcome.PASSED, RunOutcome.FLAKY)
 
     @property
     def failed(self) -> bool:
-        """Whether it has failed. A result that is unknown has neither passed nor failed."""
+        """Whether the command has failed. An unknown result has neither passed nor failed."""
         return self.outcome in (RunOutcome.FAILED, RunOutcome.BUILD_FAILED)
 
     @property
-    def tests(self) -> Report:
-        """The single tests, as far as they are known."""
-        return self.report if isinstance(self.report, Report) else Report()
+    def tests(self) -> RunnerReport:
+        """The results of the individual tests. The report is empty if they are unknown."""
+        return self.report if isinstance(self.report, RunnerReport) else RunnerReport()
 
-    def after(self, earlier: RunResult) -> RunResult:
-        """This result, with the cost of an earlier run added."""
+    def add_cost_of(self, earlier: RunResult) -> RunResult:
+        """Return this result with the starts and the time of an earlier run added."""
         starts, seconds = earlier.starts + self.starts, earlier.total_seconds + self.total_seconds
         return replace(self, starts=starts, total_seconds=seconds)
 
-    def repeating(self, failure: RunResult) -> RunResult:
-        """What counts if this run has repeated a failed one."""
-        return replace(self.after(failure), outcome=RunOutcome.FLAKY if self.passed else self.outcome)
+    def as_retry_of(self, failure: RunResult) -> RunResult:
+        """Return the combined result of a failed run and this repetition of it. A pass now counts as flaky."""
+        return replace(self.add_cost_of(failure), outcome=RunOutcome.FLAKY if self.passed else self.outcome)
 
-    def reused(self) -> RunResult:
-        """This result for a further submission, which it costs nothing."""
+    def without_cost(self) -> RunResult:
+        """Return this result with its starts and time set to zero, for reuse by another submission."""
         return replace(self, starts=0, total_seconds=0.0)
 
-    def recorded(self, kind: RunKind) -> EvidenceRun:
-        """The form for the board."""
-        is_counted = isinstance(self.report, Report) and (self.passed or self.outcome is RunOutcome.FAILED)
+    def to_evidence_run(self, kind: RunKind) -> EvidenceRun:
+        """Convert this result to the form that is stored on the board."""
+        is_counted = isinstance(self.report, RunnerReport) and (self.passed or self.outcome is RunOutcome.FAILED)
         passed = len(self.tests.passed) if is_counted else None
         return EvidenceRun(kind.value, self.outcome.value, passed, self.starts, round(self.total_seconds * 1000))
 
 
-def result_of(command: str, ended: Exit, report: Report | NoReport, output: str) -> RunResult:
-    """The result of a command that has ended so, and has printed ``output``."""
-    said = "" if ended.succeeded else f"`{text.short_line(command)}` {ended}:\n{_excerpt(output)}"
-    return RunResult(_outcome(ended, report, output), report, said, seconds=ended.seconds)
+def make_run_result(command: str, ended: Exit, report: RunnerReport | NoReport, output: str) -> RunResult:
+    """Return the result of a command from its exit status, its test report and its ``output``."""
+    message = "" if ended.succeeded else f"`{text.short_line(command)}` {ended}:\n{_excerpt_output(output)}"
+    return RunResult(_classify_outcome(ended, report, output), report, message, seconds=ended.seconds)
 
 
-def _outcome(ended: Exit, report: Report | NoReport, output: str) -> RunOutcome:
+def _classify_outcome(ended: Exit, report: RunnerReport | NoReport, output: str) -> RunOutcome:
     if ended.succeeded:
         return RunOutcome.PASSED
     if ended.stop is Stop.TIMEOUT:
         return RunOutcome.TIMED_OUT
     if ended.code + (128 if ended.stop is Stop.SIGNAL else 0) == _KILLED:
         return RunOutcome.UNKNOWN
-    tests = report if isinstance(report, Report) else Report()
+    tests = report if isinstance(report, RunnerReport) else RunnerReport()
     is_broken = not tests.failed and (tests.broken or _BUILD_FAILURE.search(output))
     return RunOutcome.BUILD_FAILED if is_broken else RunOutcome.FAILED
 
 
-def _excerpt(output: str) -> str:
-    """The first failure and the end. Some runners end with nothing but their totals."""
+def _excerpt_output(output: str) -> str:
+    """Return the first failure in the output, and its end. Some runners print only their totals at the end."""
     lines = [line[:_CHARS] for line in output.split("\n") if line.strip() and not _PROGRESS.match(line)]
     earlier, end = lines[:-_LINES], text.tail("\n".join(lines[-_LINES:]), _LINES, _CHARS)
     first = next((number for number, line in enumerate(earlier) if _FAILURE.match(line)), None)

@@ -1,1 +1,1 @@
-"""Decides which of the target's work the user has taken, and how the target follows them. These modules are pure."""
+"""Decides which work the user has taken, and how the target follows their branch. These modules are pure."""

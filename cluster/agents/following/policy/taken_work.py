@@ -1,10 +1,11 @@
 """Finds the commits with which the user has taken work without merging it: squashes, rebases and cherry-picks.
 
-A commit has taken a change if its message says so, or if applying the change to it does nothing, while applying it to
-its parent does. The user's later edits therefore do not matter. Changelogs are not compared, since people rearrange
+A commit has taken a change if its message says so, or if applying the change has no effect on the commit but does have
+one on its parent. The user's later edits therefore do not matter. Changelogs are not compared, since people rearrange
 their entries when they resolve a conflict.
 
-Applying a change takes git. So the search is a generator, which yields each question and is sent the answer.
+Applying a change needs git, which a policy cannot run. So the search is a generator, which yields each probe and is
+sent its result.
 """
 
 from __future__ import annotations
@@ -13,117 +14,149 @@ from collections import Counter, defaultdict
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from cluster.agents.following.policy.work import Histories, Work
+from cluster.agents.following.policy.work import BranchHistories, TargetChange
 from cluster.agents.policy.changelogs.merge import is_changelog
 from cluster.agents.policy.commits.change_trailer import ChangeName, changes_named
 from cluster.agents.policy.commits.model import Change, Commit, Committer, FileEdit
 from swoosh.state import BoardTask
 
 PROBES_MAX = 500
-"""After so many questions, the rest counts as not taken. If it was, it then changes nothing or conflicts."""
+"""After this many probes, the remaining work counts as not taken.
+
+If it was taken, it later turns out to be empty or to conflict.
+"""
 
 
-class Probe(NamedTuple):
-    """The question whether applying a change to a commit leaves all files as they are, or all but changelogs."""
+class ContainmentProbe(NamedTuple):
+    """A request to test whether a commit already contains a change, which means that applying it changes no file.
+
+    Changelogs are ignored unless ``counts_changelogs`` is set.
+    """
 
     change: Change
     commit: str
     counts_changelogs: bool
 
 
-class Found(NamedTuple):
-    """By ``Work.id``: the user's commit that has ``taken`` it, and the work of which they have only some files."""
+class TakenWorkMatches(NamedTuple):
+    """The result of a search for taken work, by ``TargetChange.id``.
+
+    ``taken`` maps each taken change to the user's commit that has it. ``partly`` contains the changes of which the user
+    has only some files.
+    """
 
     taken: dict[str, str]
     partly: set[str]
 
 
-def changes_to_read(histories: Histories, work: Sequence[Work]) -> list[Change]:
-    """The changes whose edits a ``Search`` needs."""
-    dropped = (each for each in (*histories.line, *histories.others.values()) if each.id in histories.dropped)
+def list_changes_to_read(histories: BranchHistories, work: Sequence[TargetChange]) -> list[Change]:
+    """Return the changes whose file edits a ``TakenWorkSearch`` needs."""
+    dropped = (each for each in (*histories.mainline, *histories.others.values()) if each.id in histories.dropped)
     commits = (*histories.unsearched, *histories.theirs, *dropped) if work else ()
     return list(dict.fromkeys([*(each.change for each in work if each.change), *(each.change for each in commits)]))
 
 
-class Search:
-    """One search for ``work`` among the user's commits, of which ``tip`` is the newest."""
+class TakenWorkSearch:
+    """Searches the user's commits, of which ``tip`` is the newest, for copies of ``work``."""
 
     def __init__(
         self,
-        histories: Histories,
-        work: Sequence[Work],
+        histories: BranchHistories,
+        work: Sequence[TargetChange],
         edits: Mapping[Change, frozenset[FileEdit]],
         tasks: Mapping[str, BoardTask],
         tip: str,
     ) -> None:
         self._histories, self._work, self._edits, self._tasks, self._tip = histories, work, edits, tasks, tip
         self._commits = [*histories.unsearched, *histories.theirs] if work else []
-        self._own = {each.id: _without_changelogs(edits[each.change]) if each.change else frozenset() for each in work}
-        self._made_by: dict[FileEdit, list[str]] = defaultdict(list)
-        """The user's commits that make each edit, and have not been matched with a change yet."""
-        self._touching: dict[str, list[Commit]] = defaultdict(list)
-        """The user's commits that change each file, also after they may have renamed it."""
+        self._work_edits = {
+            each.id: _drop_changelog_edits(edits[each.change]) if each.change else frozenset() for each in work
+        }
+        self._commits_by_edit: dict[FileEdit, list[str]] = defaultdict(list)
+        """For each edit, the user's commits that make it and have not been matched with a change yet."""
+        self._commits_by_path: dict[str, list[Commit]] = defaultdict(list)
+        """For each path, the user's commits that change the file, including under a name that it may have got since."""
         self._index_commits()
-        self._old = {each.id: each for each in (*histories.line, *histories.others.values())}
-        self._old_edits = {x for name in histories.dropped & self._old.keys() for x in self._edits_of(name)}
-        self._places = {each.id: place for place, each in enumerate(self._commits)}
+        self._old_commits = {each.id: each for each in (*histories.mainline, *histories.others.values())}
+        self._old_edits = {
+            x for name in histories.dropped & self._old_commits.keys() for x in self._edits_of_old_commit(name)
+        }
+        self._positions = {each.id: position for position, each in enumerate(self._commits)}
         self._taken: dict[str, str] = {}
         self._probes = 0
 
-    def run(self) -> Generator[Probe, bool, Found]:
-        """Try the ways that need no git first."""
-        self._by_message()
-        for work in self._left():
-            self._by_same_edits(work)
-        for change, group in self._groups():
+    def run(self) -> Generator[ContainmentProbe, bool, TakenWorkMatches]:
+        """Run the search, starting with the methods that need no git. Yield each probe, and return the matches."""
+        self._match_by_message()
+        for work in self._unmatched_work():
+            self._match_by_same_edits(work)
+        for change, group in self._list_combined_changes():
             if any(each.id not in self._taken for each in group):
-                yield from self._by_applying(change, group)
-        for work in self._left():
+                yield from self._match_by_probing(change, group)
+        for work in self._unmatched_work():
             if work.change and self._new_edits(work):
-                yield from self._by_applying(work.change, [work])
-        for work in self._left():
-            if work.was_in in self._old and work.change and not self._was_made_by(work, work.was_in):
+                yield from self._match_by_probing(work.change, [work])
+        for work in self._unmatched_work():
+            if (
+                work.formerly_taken_in in self._old_commits
+                and work.change
+                and not self._shares_paths_with(work, work.formerly_taken_in)
+            ):
                 self._taken[work.id] = self._tip  # the log named that commit only because it was the newest
         new = {each.id for each in self._histories.theirs}
-        partly = (w.id for w in self._left() for x in self._new_edits(w) if not new.isdisjoint(self._made_by[x]))
-        return Found(self._taken, set(partly))
+        partly = (
+            w.id
+            for w in self._unmatched_work()
+            for x in self._new_edits(w)
+            if not new.isdisjoint(self._commits_by_edit[x])
+        )
+        return TakenWorkMatches(self._taken, set(partly))
 
     def _index_commits(self) -> None:
-        """A file that appears while one of the work disappears may be that one. A probe then lets git decide."""
-        of_work = {path for edits in self._own.values() for path in _paths(edits)}
+        """Index the user's commits by their edits and by the paths that they change.
+
+        If a commit adds a file while it deletes a file of the work, that may be a rename. A probe then lets git decide.
+        """
+        work_paths = {path for edits in self._work_edits.values() for path in _edited_paths(edits)}
         former_names: dict[str, set[str]] = defaultdict(set)
         for commit in (each for each in self._commits if len(each.parents) < 2):
             edits = self._edits[commit.change]
-            deleted = _paths(each for each in edits if each.new is None)
-            renamed = (deleted & of_work).union(*(former_names[path] for path in deleted))
+            deleted = _edited_paths(each for each in edits if each.new is None)
+            renamed = (deleted & work_paths).union(*(former_names[path] for path in deleted))
             for edit in edits:
-                self._made_by[edit].append(commit.id)
+                self._commits_by_edit[edit].append(commit.id)
                 if edit.old is None:
                     former_names[edit.path] = renamed
-            for path in _paths(edits).union(*(former_names[each.path] for each in edits)):
-                self._touching[path].append(commit)
+            for path in _edited_paths(edits).union(*(former_names[each.path] for each in edits)):
+                self._commits_by_path[path].append(commit)
 
-    def _left(self) -> list[Work]:
+    def _unmatched_work(self) -> list[TargetChange]:
         return [each for each in self._work if each.id not in self._taken]
 
-    def _edits_of(self, old: str) -> frozenset[FileEdit]:
-        return self._edits.get(self._old[old].change, frozenset())
+    def _edits_of_old_commit(self, old: str) -> frozenset[FileEdit]:
+        return self._edits.get(self._old_commits[old].change, frozenset())
 
-    def _was_made_by(self, work: Work, old: str) -> bool:
-        return not _paths(self._own[work.id]).isdisjoint(_paths(self._edits_of(old)))
+    def _shares_paths_with(self, work: TargetChange, old: str) -> bool:
+        return not _edited_paths(self._work_edits[work.id]).isdisjoint(_edited_paths(self._edits_of_old_commit(old)))
 
-    def _new_edits(self, work: Work) -> frozenset[FileEdit]:
-        """A rebase repeats the user's old edits. One of those is not a copy of work that came after it."""
-        return self._own[work.id] if work.was_in else self._own[work.id] - self._old_edits
+    def _new_edits(self, work: TargetChange) -> frozenset[FileEdit]:
+        """Return the edits of ``work`` that the user had not already made in a commit which they have dropped.
 
-    def _note(self, work: Work, commit: str) -> None:
+        A rebase repeats the user's old edits. Such an edit is not a copy of work that came after it.
+        """
+        return self._work_edits[work.id] if work.formerly_taken_in else self._work_edits[work.id] - self._old_edits
+
+    def _record_match(self, work: TargetChange, commit: str) -> None:
         self._taken.setdefault(work.id, commit)
-        for edit in self._own[work.id]:
-            if commit in self._made_by[edit]:
-                self._made_by[edit].remove(commit)
+        for edit in self._work_edits[work.id]:
+            if commit in self._commits_by_edit[edit]:
+                self._commits_by_edit[edit].remove(commit)
 
-    def _by_message(self) -> None:
-        """The trailer of `swoosh take`, the receipt of the merge, or the messages of all submitted commits."""
+    def _match_by_message(self) -> None:
+        """Match work with commits whose message has the trailer of `swoosh take` or the receipt of the merge.
+
+        Also match work if the messages of all its submitted commits occur in the user's commits.
+        """
         newest_first = self._commits[::-1]
         names = {name: each.id for each in newest_first for name in changes_named(each.message)}
         receipts = {receipt: each.id for each in newest_first for receipt in each.receipts}
@@ -136,37 +169,41 @@ class Search:
             texts = [each.message.strip() for each in work.submitted]
             names_task = any(f"Task: {work.task}" in text.splitlines() for text in texts)
             if commit := names.get(ChangeName.of(work.task, submission)):
-                self._note(work, commit)
+                self._record_match(work, commit)
             elif work.commit and work.commit.receipt in receipts:
-                self._note(work, receipts[work.commit.receipt])
+                self._record_match(work, receipts[work.commit.receipt])
             elif names_task and all(uses[text] == 1 and text in messages for text in texts):
-                self._note(work, messages[texts[-1]])
+                self._record_match(work, messages[texts[-1]])
 
-    def _by_same_edits(self, work: Work) -> None:
+    def _match_by_same_edits(self, work: TargetChange) -> None:
         if self._new_edits(work):
-            commits = set.intersection(*(set(self._made_by[edit]) for edit in self._own[work.id]))
+            commits = set.intersection(*(set(self._commits_by_edit[edit]) for edit in self._work_edits[work.id]))
             if commits:
-                self._note(work, min(commits, key=self._places.__getitem__))
+                self._record_match(work, min(commits, key=self._positions.__getitem__))
 
-    def _groups(self) -> Iterator[tuple[Change, list[Work]]]:
-        """Changes that are the sum of several, newest first. In a squash, later tasks hide the lines of earlier ones.
+    def _list_combined_changes(self) -> Iterator[tuple[Change, list[TargetChange]]]:
+        """Yield changes that combine several items of work, newest first, each with those items.
 
-        These are each dropped commit that had taken work, and the target at each merge, since the user's last commit.
+        In a squash, later tasks overwrite lines of earlier ones, so only their sum can be recognized. The combined
+        changes are each dropped commit that had taken work, and the target's change from the user's last commit up to
+        each merge.
         """
         bits: dict[str, int] = defaultdict(int)
-        for place, work in enumerate(self._work):
-            for name in {work.id, work.was_in or work.id}:
-                bits[name] |= 1 << place
-        uses = Counter(edit.path for edits in self._own.values() for edit in edits)
+        for position, work in enumerate(self._work):
+            for name in {work.id, work.formerly_taken_in or work.id}:
+                bits[name] |= 1 << position
+        uses = Counter(edit.path for edits in self._work_edits.values() for edit in edits)
         absent = sum(
-            1 << place
-            for place, work in enumerate(self._work)
-            if any(uses[path] == 1 and not self._touching[path] for path in _paths(self._own[work.id]))
+            1 << position
+            for position, work in enumerate(self._work)
+            if any(
+                uses[path] == 1 and not self._commits_by_path[path] for path in _edited_paths(self._work_edits[work.id])
+            )
         )
         starts: dict[str, str] = {}
         below: dict[str, int] = defaultdict(int)
         groups = []
-        for commit in (*self._histories.others.values(), *self._histories.line):
+        for commit in (*self._histories.others.values(), *self._histories.mainline):
             for parent in commit.parents:
                 below[commit.id] |= below[parent]
             below[commit.id] |= bits[commit.id]
@@ -181,32 +218,34 @@ class Search:
                     groups.append((Change(start, commit.id), brought))
         for change, members in reversed(groups):
             if not members & absent and len(self._taken) < len(self._work) and self._probes < PROBES_MAX:
-                yield change, [work for place, work in enumerate(self._work) if members >> place & 1]
+                yield change, [work for position, work in enumerate(self._work) if members >> position & 1]
 
-    def _by_applying(self, change: Change, group: Sequence[Work]) -> Generator[Probe, bool, None]:
-        uses = Counter(edit.path for work in group for edit in self._own[work.id])
+    def _match_by_probing(
+        self, change: Change, group: Sequence[TargetChange]
+    ) -> Generator[ContainmentProbe, bool, None]:
+        uses = Counter(edit.path for work in group for edit in self._work_edits[work.id])
         certain = [path for path, count in uses.items() if count == 1]  # two edits of a file may cancel each other
-        if not all(self._touching[path] for path in certain):
+        if not all(self._commits_by_path[path] for path in certain):
             return
-        earliest = max((self._places[self._touching[path][0].id] for path in certain), default=0)
-        places = {self._places[commit.id] for path in uses for commit in self._touching[path]}
+        earliest = max((self._positions[self._commits_by_path[path][0].id] for path in certain), default=0)
+        positions = {self._positions[commit.id] for path in uses for commit in self._commits_by_path[path]}
         counts_changelogs = any(map(is_changelog, uses))
-        for commit in (self._commits[place] for place in sorted(places) if place >= earliest):
+        for commit in (self._commits[position] for position in sorted(positions) if position >= earliest):
             if self._probes >= PROBES_MAX:
                 return
             self._probes += 1
-            if not (yield Probe(change, commit.id, counts_changelogs)):
+            if not (yield ContainmentProbe(change, commit.id, counts_changelogs)):
                 continue
-            if not commit.parents or not (yield Probe(change, commit.parents[0], counts_changelogs)):
+            if not commit.parents or not (yield ContainmentProbe(change, commit.parents[0], counts_changelogs)):
                 for work in group:
-                    self._note(work, commit.id)
+                    self._record_match(work, commit.id)
                 return
 
 
-def _without_changelogs(edits: frozenset[FileEdit]) -> frozenset[FileEdit]:
-    """The edits of other files than changelogs, if there are any."""
+def _drop_changelog_edits(edits: frozenset[FileEdit]) -> frozenset[FileEdit]:
+    """Return the edits without those of changelogs. If there are no others, return them all."""
     return frozenset(each for each in edits if not is_changelog(each.path)) or edits
 
 
-def _paths(edits: Iterable[FileEdit]) -> set[str]:
+def _edited_paths(edits: Iterable[FileEdit]) -> set[str]:
     return {each.path for each in edits}

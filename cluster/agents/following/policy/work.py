@@ -1,7 +1,7 @@
-"""Splits what the target has beyond the user's branch into changes that can be applied to another base.
+"""Splits the commits that only the target has into changes that can be applied to another base.
 
-A task's change is the difference that its merge commit has made. A foreign commit is a change, too. The user's own
-commits never are, so what they have dropped is not carried over.
+A task's change is the diff of its merge commit. A foreign commit, which somebody has put on the target directly, is a
+change too. The user's own commits never are, so a commit that they have dropped is not applied again.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from cluster.agents.policy.merging.target import is_merge_of
 from swoosh.state import BoardTask, TakenWork, TaskState
 
 
-class Doubt(StrEnum):
-    """Why SWOOSH cannot tell whether the user wants a change."""
+class WorkDoubt(StrEnum):
+    """A reason why SWOOSH cannot tell whether the user wants a change."""
 
     REMOVED = "removed"
     PARTLY_TAKEN = "partly_taken"
@@ -27,31 +27,31 @@ class Doubt(StrEnum):
 
     @property
     def reason(self) -> str:
-        """The doubt as a clause."""
+        """The reason as a clause for a message to the user."""
         return {
-            Doubt.REMOVED: "you had this work, and have removed or altered it",
-            Doubt.PARTLY_TAKEN: "your branch has only a part of this work",
-            Doubt.CONFLICT: "this work conflicts with your branch, perhaps because you took and edited it",
-            Doubt.ENTANGLED: "this work includes commits that you have removed",
-            Doubt.GONE: "you had this work and have removed it, and git no longer has its merge",
+            WorkDoubt.REMOVED: "you had this work, and have removed or altered it",
+            WorkDoubt.PARTLY_TAKEN: "your branch has only a part of this work",
+            WorkDoubt.CONFLICT: "this work conflicts with your branch, perhaps because you took and edited it",
+            WorkDoubt.ENTANGLED: "this work includes commits that you have removed",
+            WorkDoubt.GONE: "you had this work and have removed it, and git no longer has its merge",
         }[self]
 
     @property
     def can_be_kept(self) -> bool:
-        """Whether the change could be carried over as it is."""
-        return self not in (Doubt.CONFLICT, Doubt.GONE)
+        """Whether a rebuild could apply the change as it is."""
+        return self not in (WorkDoubt.CONFLICT, WorkDoubt.GONE)
 
 
 @dataclass(frozen=True, slots=True)
-class Work:
-    """One change on the target, or one that was there.
+class TargetChange:
+    """One change that is or was on the target: the merge of a task, or a foreign commit.
 
     Attributes:
-        id: the commit by which the log knows it: the merge of its ``task``, or a foreign commit.
-        commit: that commit, or its copy if the user has rewritten the target. None if git no longer has it.
-        change: what it changes. None if ``commit`` is.
-        submitted: the commits that came with it, oldest first.
-        was_in: the commit with which the user had taken it, if their branch no longer has that.
+        id: the commit by which the log knows the change.
+        commit: that commit, or its copy if the user has rewritten the target. It is None if git no longer has it.
+        change: the commits before and after the change. It is None if ``commit`` is None.
+        submitted: the commits that came with the change, oldest first.
+        formerly_taken_in: the commit with which the user had taken the change, if their branch no longer has it.
     """
 
     id: str
@@ -59,22 +59,23 @@ class Work:
     commit: Commit | None
     change: Change | None
     submitted: tuple[Commit, ...] = ()
-    was_in: str | None = None
-    doubt: Doubt | None = None
+    formerly_taken_in: str | None = None
+    doubt: WorkDoubt | None = None
 
 
 @dataclass(frozen=True)
-class Histories:
+class BranchHistories:
     """The commits in which the target and the user's branch differ. Each list has parents before their children.
 
     Attributes:
-        ours: what only the target has.
-        theirs: what only the user's branch has.
-        dropped: commits that the user's branch has had, and no longer has.
-        unsearched: commits of the user that both have, and in which nobody has looked for taken work yet.
-        moved: if somebody has moved the target away from its recorded commit, what it has there that the recorded one
-            lacks. ``ours`` are then those of the recorded commit.
-        others: by id, commits in none of the lists that the log names for work which the user had taken.
+        ours: the commits that only the target has.
+        theirs: the commits that only the user's branch has.
+        dropped: the commits that the user's branch once had, and no longer has.
+        unsearched: the user's commits that both branches have, and that were never searched for taken work.
+        moved: if somebody has moved the target away from its recorded commit, the commits that it has gained. ``ours``
+            then refers to the recorded commit.
+        others: by id, the commits that are in none of the lists, but that the log names for work which the user had
+            taken.
     """
 
     ours: Sequence[Commit]
@@ -85,21 +86,24 @@ class Histories:
     others: Mapping[str, Commit] = field(default_factory=dict)
 
     @cached_property
-    def line(self) -> list[Commit]:
-        """``ours``, without the commits that came only with a submission."""
-        return outside_submissions(self.ours)
+    def mainline(self) -> list[Commit]:
+        """The commits that only the target has, except those that came in through a submission."""
+        return exclude_submitted_commits(self.ours)
 
     @cached_property
     def copies(self) -> dict[str, Commit]:
-        """By a merge of ``ours``: its copy from a rewrite of history, as with `git filter-branch`."""
+        """The copy of each of the target's merges that a rewrite such as `git filter-branch` has made, by merge id."""
         merges = {each.receipt: each for each in (*self.moved, *self.theirs) if each.task and each.receipt}
-        return {each.id: merges[each.receipt] for each in self.line if each.task and each.receipt in merges}
+        return {each.id: merges[each.receipt] for each in self.mainline if each.task and each.receipt in merges}
 
     @cached_property
     def removed(self) -> list[str]:
-        """The oldest commits of ``ours`` that the user has dropped or rewritten. Whatever contains one is outdated."""
-        old = {each.id for each in self.line if each.id in self.dropped}
-        for merge in self.line:
+        """The oldest commits of the target that the user has dropped or rewritten.
+
+        All their descendants are outdated.
+        """
+        old = {each.id for each in self.mainline if each.id in self.dropped}
+        for merge in self.mainline:
             if merge.id in self.copies:
                 old |= {merge.id, *set(merge.parents[1:]) - set(self.copies[merge.id].parents)}
         roots, outdated = [], set[str]()
@@ -112,8 +116,8 @@ class Histories:
         return roots
 
 
-def outside_submissions(commits: Sequence[Commit]) -> list[Commit]:
-    """The last of these commits, and those that it reaches without entering the submission of a task."""
+def exclude_submitted_commits(commits: Sequence[Commit]) -> list[Commit]:
+    """Return the last of these commits, and its ancestors except those that came in through a task's submission."""
     reached = {each.id for each in commits[-1:]}
     for each in reversed(commits):
         if each.id in reached:
@@ -121,83 +125,94 @@ def outside_submissions(commits: Sequence[Commit]) -> list[Commit]:
     return [each for each in commits if each.id in reached]
 
 
-def ancestors(commits: Mapping[str, Commit], tip: str) -> list[Commit]:
-    """``tip`` and its ancestors, as far as they are among ``commits``. ``tip`` comes last."""
-    found: dict[str, Commit] = {}
+def list_ancestors(commits: Mapping[str, Commit], tip: str) -> list[Commit]:
+    """Return ``tip`` and those of its ancestors that are among ``commits``. ``tip`` comes last."""
+    visited: dict[str, Commit] = {}
     waiting = [tip]
     while waiting:
-        if (name := waiting.pop()) in commits and name not in found:
-            found[name] = commits[name]
+        if (name := waiting.pop()) in commits and name not in visited:
+            visited[name] = commits[name]
             waiting += commits[name].parents
-    return list(found.values())[::-1]
+    return list(visited.values())[::-1]
 
 
-def taken_records(tasks: Mapping[str, BoardTask]) -> Iterator[tuple[str, TakenWork]]:
-    """Each task's id with each record of a copy of its work."""
+def list_taken_records(tasks: Mapping[str, BoardTask]) -> Iterator[tuple[str, TakenWork]]:
+    """Yield a task's id and the record for each time that the user has taken a copy of its work."""
     return ((name, each) for name, task in tasks.items() for each in task.taken or ())
 
 
-def open_work(histories: Histories, tasks: Mapping[str, BoardTask], branch: str) -> list[Work]:
-    """The changes that the user's ``branch`` is not known to have, in the order in which they must be applied."""
-    found = {each.id: each for each in _on_target(histories, tasks)}
+def list_open_work(histories: BranchHistories, tasks: Mapping[str, BoardTask], branch: str) -> list[TargetChange]:
+    """Return the changes that the user's ``branch`` is not known to have, in the order in which to apply them."""
+    by_id = {each.id: each for each in _list_target_changes(histories, tasks)}
     earlier = []
-    for name, record in sorted(taken_records(tasks), key=lambda each: tasks[each[0]].since_ms):
+    for name, record in sorted(list_taken_records(tasks), key=lambda each: tasks[each[0]].since_ms):
         if record.commit not in histories.dropped or record.branch != branch:
-            found.pop(record.merge, None)
-        elif record.merge in found:
-            found[record.merge] = replace(found[record.merge], was_in=record.commit, doubt=Doubt.REMOVED)
+            by_id.pop(record.merge, None)
+        elif record.merge in by_id:
+            by_id[record.merge] = replace(by_id[record.merge], formerly_taken_in=record.commit, doubt=WorkDoubt.REMOVED)
         elif merge := histories.others.get(record.merge):
-            earlier.append(Work(merge.id, name, merge, merge.change, was_in=record.commit, doubt=Doubt.REMOVED))
+            earlier.append(
+                TargetChange(
+                    merge.id, name, merge, merge.change, formerly_taken_in=record.commit, doubt=WorkDoubt.REMOVED
+                )
+            )
         else:
-            earlier.append(Work(record.merge, name, None, None, was_in=record.commit, doubt=Doubt.GONE))
-    return [*earlier, *_as_moved(list(found.values()), histories)]
+            earlier.append(
+                TargetChange(record.merge, name, None, None, formerly_taken_in=record.commit, doubt=WorkDoubt.GONE)
+            )
+    return [*earlier, *_adjust_for_moved_target(list(by_id.values()), histories)]
 
 
-def _on_target(histories: Histories, tasks: Mapping[str, BoardTask]) -> Iterator[Work]:
-    dropped, on_line = histories.dropped, {each.id: each for each in histories.line}
-    inside = {each.id: each for each in histories.ours if each.id not in on_line}
-    for commit in histories.line:
+def _list_target_changes(histories: BranchHistories, tasks: Mapping[str, BoardTask]) -> Iterator[TargetChange]:
+    dropped, mainline = histories.dropped, {each.id: each for each in histories.mainline}
+    submitted_commits = {each.id: each for each in histories.ours if each.id not in mainline}
+    for commit in histories.mainline:
         if not (name := commit.task):
             if commit.id not in dropped and len(commit.parents) == 1:
-                yield Work(commit.id, None, commit, commit.change, (commit,))
+                yield TargetChange(commit.id, None, commit, commit.change, (commit,))
             continue
         task, head = tasks.get(name), commit.parents[-1]
         if histories.moved and task and task.state == TaskState.ACCEPTED and is_merge_of(commit, name, task):
-            continue  # it was not reported yet, so the queue merges it again
-        work = Work(commit.id, name, commit, commit.change, tuple(ancestors(inside, head)))
-        if head in dropped and head in on_line:  # the user's branch had the submission before it was merged
-            change = Change(task.base, head) if task and task.base and task.commit == head else on_line[head].change
-            work = replace(work, change=change, submitted=(on_line[head],), was_in=head, doubt=Doubt.REMOVED)
+            continue  # the merge is not recorded yet, so the queue merges the task again
+        work = TargetChange(commit.id, name, commit, commit.change, tuple(list_ancestors(submitted_commits, head)))
+        if head in dropped and head in mainline:  # the user's branch had the submission before it was merged
+            change = Change(task.base, head) if task and task.base and task.commit == head else mainline[head].change
+            work = replace(
+                work, change=change, submitted=(mainline[head],), formerly_taken_in=head, doubt=WorkDoubt.REMOVED
+            )
         elif commit.id in dropped:
-            work = replace(work, was_in=commit.id, doubt=Doubt.REMOVED)
+            work = replace(work, formerly_taken_in=commit.id, doubt=WorkDoubt.REMOVED)
         elif head not in dropped and any(x.id in dropped and x.committer is Committer.PERSON for x in work.submitted):
-            work = replace(work, doubt=Doubt.ENTANGLED)
+            work = replace(work, doubt=WorkDoubt.ENTANGLED)
         yield work
 
 
-def _as_moved(work: Sequence[Work], histories: Histories) -> list[Work]:
-    """The work as the user has left it on a target that they have moved or rewritten, and what they have added."""
-    users = {each.id for each in histories.theirs}
-    moved = [each for each in outside_submissions(histories.moved) if each.id not in users]
-    places = {each.id: place for place, each in enumerate(moved)}
-    is_rewritten = any(each.id in places for each in histories.copies.values())
-    known = {each.message for each in histories.ours if each.id in histories.dropped or not is_rewritten}
+def _adjust_for_moved_target(work: Sequence[TargetChange], histories: BranchHistories) -> list[TargetChange]:
+    """Adjust the work to a target that the user has moved or rewritten, and append the commits they have added."""
+    user_commits = {each.id for each in histories.theirs}
+    moved = [each for each in exclude_submitted_commits(histories.moved) if each.id not in user_commits]
+    positions = {each.id: position for position, each in enumerate(moved)}
+    is_rewritten = any(each.id in positions for each in histories.copies.values())
+    known_messages = {each.message for each in histories.ours if each.id in histories.dropped or not is_rewritten}
     added = [
-        Work(each.id, None, each, each.change, (each,))
+        TargetChange(each.id, None, each, each.change, (each,))
         for each in moved
-        if len(each.parents) == 1 and not each.task and each.id not in histories.dropped and each.message not in known
+        if len(each.parents) == 1
+        and not each.task
+        and each.id not in histories.dropped
+        and each.message not in known_messages
     ]
     if not is_rewritten:
         return [*work, *added]
     ours = {each.id: each for each in histories.ours}
     joints = {parent for each in histories.moved for parent in each.parents if parent in ours}
-    unchanged = {each.id for joint in joints for each in ancestors(ours, joint)}
-    found = []
+    unchanged = {each.id for joint in joints for each in list_ancestors(ours, joint)}
+    remaining = []
     for each in work:
         if copy := histories.copies.get(each.id):
-            found.append(replace(each, commit=copy, change=copy.change))
+            remaining.append(replace(each, commit=copy, change=copy.change))
         elif each.id in unchanged:
-            found.append(each)
+            remaining.append(each)
         elif each.task:
-            found.append(replace(each, doubt=Doubt.REMOVED))
-    return sorted([*found, *added], key=lambda each: places.get(each.commit.id, -1) if each.commit else -1)
+            remaining.append(replace(each, doubt=WorkDoubt.REMOVED))
+    return sorted([*remaining, *added], key=lambda each: positions.get(each.commit.id, -1) if each.commit else -1)

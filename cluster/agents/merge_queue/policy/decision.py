@@ -1,14 +1,14 @@
-"""The merge queue: which check runs next, what lands, and which task is blamed.
+"""Decides which check the merge queue runs next, which submissions it merges, and which task it blames.
 
-The accepted submissions are merged into the target one on top of the other, without moving it. That gives a row of
-candidates, each with a git tree. All that the policy knows are the recorded checks of trees, so a merger that starts
-anew goes on with a bisection where it stands.
+The accepted submissions are merged one on top of the other, starting at the target but without moving it. That gives a
+chain of candidates, each with a git tree. The policy knows only the recorded checks of trees, so a restarted merger
+continues a bisection where it was.
 
-- A batch is the first few candidates. Only its last tree is checked; if that passes, all of them land.
+- A batch is the first few candidates. Only its last tree is checked. If that passes, all of them are merged.
 - If a tree has failed, the first half of the candidates up to it is checked next.
-- The first candidate is blamed when its tree has failed, then the target has passed, and then it has failed again. So
-  neither a flaky test nor an outage of something that the check needs costs a task a try.
-- While the target fails by itself, each submission is tried alone, since it may mend the target, and none is blamed.
+- The first candidate is blamed when its tree has failed, then the target has passed, and then the tree has failed
+  again. So neither a flaky test nor an outage of something that the check needs counts as a failed attempt.
+- While the target fails by itself, each submission is tried alone, since it may fix the target, and none is blamed.
 """
 
 from __future__ import annotations
@@ -23,15 +23,16 @@ from swoosh.state import Check, CheckPurpose
 
 BATCH_MAX = limits.MERGE_BATCH_MAX
 _ASSUMED_GOOD = 10
-"""Counted as good submissions besides the real ones, so that one early failure does not shrink batches to nothing."""
-_SHARE = 0.7
-"""ln 2. A batch of this share of the submissions between two bad ones passes about every second time, and a check
-tells most when both results are equally likely."""
+"""This many passed submissions are assumed in addition, so that one early failure does not shrink batches to one."""
+_BATCH_FRACTION = 0.7
+"""About ln 2. A batch with this fraction of the submissions between two bad ones passes about every second time, and a
+check gives the most information when both results are equally likely.
+"""
 
 
 @dataclass(frozen=True, slots=True)
-class Candidate:
-    """A submission, merged into the target and the candidates before it. ``checks`` are those of its task."""
+class MergeCandidate:
+    """A submission, merged on top of the target and the candidates before it. ``checks`` are those of its task."""
 
     task: str
     tree: str
@@ -40,93 +41,94 @@ class Candidate:
 
 @dataclass(frozen=True, slots=True)
 class CheckBatch:
-    """Check the first ``size`` candidates together."""
+    """The decision to check the first ``size`` candidates together."""
 
     size: int
 
 
 @dataclass(frozen=True, slots=True)
 class CheckTarget:
-    """Check the target by itself."""
+    """The decision to check the target by itself."""
 
 
 @dataclass(frozen=True, slots=True)
-class Land:
-    """Move the target to the first ``size`` candidates, which have passed ``check``."""
+class MergeBatch:
+    """The decision to merge the first ``size`` candidates, which have passed ``check``, into the target."""
 
     size: int
     check: Check
 
 
 @dataclass(frozen=True, slots=True)
-class Blame:
-    """Send the first candidate back. ``check`` is its last failure."""
+class BlameFirst:
+    """The decision to send the first candidate back as failed. ``check`` is its last failed check."""
 
     check: Check
 
 
 @dataclass(frozen=True, slots=True)
 class TargetBroken:
-    """The target fails by itself, and no submission mends it."""
+    """The decision to wait, because the target fails the check by itself and no submission fixes it."""
 
 
-Decision = CheckBatch | CheckTarget | Land | Blame | TargetBroken
+QueueDecision = CheckBatch | CheckTarget | MergeBatch | BlameFirst | TargetBroken
 
 
-def batch_size(results: Results) -> int:
-    """How many submissions to check together. It grows with each one that passes, and shrinks with each bad one."""
+def choose_batch_size(results: Results) -> int:
+    """Return how many submissions to check together. The number grows with passes, and shrinks with failures."""
     batches = [each for each in results.checks if each.purpose == CheckPurpose.BATCH]
     failed_alone = Counter(each.tree for each in batches if each.tasks == 1 and not each.passed)
     bad = sum(results.has_failed(tree) for tree in failed_alone)
     good = sum(each.tasks for each in batches if each.passed) + _ASSUMED_GOOD
-    return max(1, min(BATCH_MAX, round(_SHARE * good / bad))) if bad else BATCH_MAX
+    return max(1, min(BATCH_MAX, round(_BATCH_FRACTION * good / bad))) if bad else BATCH_MAX
 
 
-def row_length(results: Results, next_checks: Sequence[Check]) -> int:
-    """How many candidates ``decide`` needs, if the next submission has been in ``next_checks``.
+def count_candidates_needed(results: Results, next_checks: Sequence[Check]) -> int:
+    """Return how many candidates ``decide_queue_step`` needs, given the checks of the next submission.
 
-    One that was checked before may be part of a tree that has passed, or of one that is being bisected.
+    A submission that was checked before may be part of a tree that has passed, or of one that is being bisected.
     """
     if results.is_target_broken:
         return 1
-    return BATCH_MAX if next_checks else batch_size(results)
+    return BATCH_MAX if next_checks else choose_batch_size(results)
 
 
-def decide(candidates: Sequence[Candidate], results: Results, *, retest: bool) -> Decision:
-    """The next step of the queue. With ``retest``, it is time to see whether a broken target still fails.
+def decide_queue_step(candidates: Sequence[MergeCandidate], results: Results, *, retest: bool) -> QueueDecision:
+    """Decide the next step of the queue. ``retest`` means that it is time to check a broken target again.
 
-    There must be a candidate, unless the target is broken.
+    There must be at least one candidate, unless the target is broken.
     """
-    if landing := _landing(candidates, results):
-        return landing
+    if passed_batch := _find_passed_batch(candidates, results):
+        return passed_batch
     if results.is_target_broken:
         if retest:
             return CheckTarget()
         return CheckBatch(1) if candidates else TargetBroken()
     failing = next((size for size, each in enumerate(candidates, 1) if results.failures(each.tree)), None)
     if failing is None:
-        return CheckBatch(min(batch_size(results), len(candidates)))
+        return CheckBatch(min(choose_batch_size(results), len(candidates)))
     if failing > 1:
         return CheckBatch(failing // 2)
-    return _judge(candidates[0], results)
+    return _decide_after_failure(candidates[0], results)
 
 
-def _landing(candidates: Sequence[Candidate], results: Results) -> Land | None:
-    """The most candidates that have passed one check together, on any machine."""
+def _find_passed_batch(candidates: Sequence[MergeCandidate], results: Results) -> MergeBatch | None:
+    """Find the longest run of leading candidates that have passed one check together, on any machine."""
     for size in range(len(candidates), 0, -1):
         last = candidates[size - 1]
         for check in last.checks:
             is_valid = check.passed and (check.tree, check.rules) == (last.tree, results.rules)
             if is_valid and all(check in each.checks for each in candidates[:size]):
-                return Land(size, check)
+                return MergeBatch(size, check)
     return None
 
 
-def _judge(first: Candidate, results: Results) -> Decision:
-    """What to do about the first candidate, whose tree has failed."""
+def _decide_after_failure(first: MergeCandidate, results: Results) -> QueueDecision:
+    """Decide whether to blame the first candidate, whose tree has failed, or to run another check first."""
     failures = results.failures(first.tree)
     passes = [each for each in results.of(results.target) if each.passed and each.number > failures[0].number]
     if not passes or not results.has_passed(results.target):
         return CheckTarget()
-    is_own = failures[-1] in first.checks  # else an earlier submission had the same files; the machine may be mended
-    return Blame(failures[-1]) if is_own and failures[-1].number > passes[0].number else CheckBatch(1)
+    # Otherwise the failure was that of an earlier submission with the same files, and its cause may be gone.
+    is_own = failures[-1] in first.checks
+    return BlameFirst(failures[-1]) if is_own and failures[-1].number > passes[0].number else CheckBatch(1)

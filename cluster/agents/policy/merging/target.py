@@ -100,14 +100,14 @@ def foreign_commits(new: Sequence[Commit], checked_trees: Collection[str]) -> li
     return [each for index, each in enumerate(new) if index > last_checked or each.committer is not Committer.MERGER]
 
 
-class Landed(NamedTuple):
+class CheckedMerge(NamedTuple):
     """The commit that has merged a submission into the target, and the check that it has passed there."""
 
     commit: str
     check: Check
 
 
-def landed(name: str, task: BoardTask, latest: Sequence[Commit]) -> Landed | None:
+def find_checked_merge(name: str, task: BoardTask, latest: Sequence[Commit]) -> CheckedMerge | None:
     """Where a merger has put a task on the target, whose ``latest`` commits are given oldest first.
 
     It counts only if that commit or a later one has a tree that passed a check which included the submission. Being on
@@ -118,7 +118,7 @@ def landed(name: str, task: BoardTask, latest: Sequence[Commit]) -> Landed | Non
         if is_merge_of(commit, name, task):
             checks = (passed[later.tree] for later in latest[index:] if later.tree in passed)
             if check := next(checks, None):
-                return Landed(commit.id, check)
+                return CheckedMerge(commit.id, check)
     return None
 
 

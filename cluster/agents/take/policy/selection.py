@@ -1,4 +1,4 @@
-"""Which merges `swoosh take` applies, and whether their result has been checked."""
+"""Decides which merges `swoosh take` applies, and whether their result has already been checked."""
 
 from __future__ import annotations
 
@@ -10,39 +10,43 @@ from cluster.agents.policy.text import listed, one_line
 from swoosh.state import BoardTask, MergeQueue, TaskRules, TaskState
 
 
-class Offer(NamedTuple):
-    """A merge that the user's branch lacks. ``doubt`` says why they may not want it."""
+class OfferedMerge(NamedTuple):
+    """A merge that the user's branch lacks. If there is a ``doubt``, it says why the user may not want the merge."""
 
     task: str
     doubt: str | None = None
 
 
-class Choice(NamedTuple):
-    """The positions of the chosen offers, in the order of their merges, and what the user should know."""
+class MergeSelection(NamedTuple):
+    """The positions of the selected merges among those offered, in order, and notes for the user."""
 
     positions: list[int]
     notes: list[str]
 
 
-def choose(offers: Sequence[Offer], tasks: Mapping[str, BoardTask], named: Sequence[str]) -> Choice:
-    """The ``named`` tasks with all that they depend on, or else all offers. One with a doubt has to be named.
+def select_merges(
+    offers: Sequence[OfferedMerge], tasks: Mapping[str, BoardTask], named: Sequence[str]
+) -> MergeSelection:
+    """Select the merges of the ``named`` tasks and their dependencies, or all merges if no task is named.
+
+    A merge with a doubt is selected only if its task is named.
 
     Raises:
         ValueError: a named task does not exist, or is not merged.
     """
-    offered, needs = dict.fromkeys(each.task for each in offers), _needs(offers, tasks)
+    offered, needs = dict.fromkeys(each.task for each in offers), _build_dependency_graph(offers, tasks)
     for name in named:
         if name not in tasks:
             raise ValueError(f"there is no task {one_line(name)}; `swoosh take --dry-run` lists what you can take")
         if name not in offered and tasks[name].state != TaskState.MERGED and not tasks[name].goal:
             raise ValueError(f"task {name} is {tasks[name].state}, not merged; see `swoosh task show {name}`")
-    for name in offered:  # reverted work comes without its revert only if it is named
+    for name in offered:  # reverted work is taken without its revert only if it is named
         if (reverted := reverted_by(tasks[name])) in needs and reverted not in named:
             needs[reverted].append(name)
-    wanted = _reachable(named, needs) if named else set(offered)
+    wanted = _find_reachable(named, needs) if named else set(offered)
     newest = {each.task: position for position, each in enumerate(offers)}
     doubts = {name: doubt for name, at in newest.items() if (doubt := offers[at].doubt) and name in wanted - {*named}}
-    blocked = (_reachable(doubts, _reversed(needs)) & wanted) - {*named}
+    blocked = (_find_reachable(doubts, _reverse_edges(needs)) & wanted) - {*named}
     positions = [
         position
         for position, each in enumerate(offers)
@@ -56,16 +60,18 @@ def choose(offers: Sequence[Offer], tasks: Mapping[str, BoardTask], named: Seque
             name for name in offered if name not in wanted and reverted_by(tasks[name]) in chosen
         ],
         **{
-            f"Left out unless you name them or add --again, because {why}": [n for n in doubts if doubts[n] == why]
-            for why in dict.fromkeys(doubts.values())
+            f"Left out unless you name them or add --again, because {reason}": [
+                n for n in doubts if doubts[n] == reason
+            ]
+            for reason in dict.fromkeys(doubts.values())
         },
         "Left out, because they depend on those": [name for name in offered if name in blocked and name not in doubts],
     }
-    return Choice(positions, [f"{text}: {listed(names)}." for text, names in notes.items() if names])
+    return MergeSelection(positions, [f"{text}: {listed(names)}." for text, names in notes.items() if names])
 
 
-def reverted_pairs(names: Sequence[str], tasks: Mapping[str, BoardTask]) -> list[tuple[int, int]]:
-    """Among the merges of these tasks, the positions of each one that is reverted, and of its revert."""
+def find_reverted_pairs(names: Sequence[str], tasks: Mapping[str, BoardTask]) -> list[tuple[int, int]]:
+    """Return the position of each reverted task in ``names``, paired with the position of its revert."""
     latest, pairs = dict[str | None, int](), []
     for position, name in enumerate(names):
         if (reverted := reverted_by(tasks[name])) in latest:
@@ -75,8 +81,12 @@ def reverted_pairs(names: Sequence[str], tasks: Mapping[str, BoardTask]) -> list
     return pairs
 
 
-def _needs(offers: Sequence[Offer], tasks: Mapping[str, BoardTask]) -> dict[str, list[str]]:
-    """Besides its dependencies, a goal needs its tasks, a revert what it reverts, and a second merge that revert."""
+def _build_dependency_graph(offers: Sequence[OfferedMerge], tasks: Mapping[str, BoardTask]) -> dict[str, list[str]]:
+    """Return the tasks that must be taken together with each task.
+
+    These are its dependencies. In addition, a goal needs its tasks, a revert needs the task that it reverts, and a task
+    that was merged again needs that revert.
+    """
     needs = {name: list(task.after) for name, task in tasks.items()}
     for name, task in tasks.items():
         if task.part_of:
@@ -92,26 +102,26 @@ def _needs(offers: Sequence[Offer], tasks: Mapping[str, BoardTask]) -> dict[str,
     return needs
 
 
-def _reversed(edges: Mapping[str, Iterable[str]]) -> dict[str, list[str]]:
-    found: dict[str, list[str]] = {}
+def _reverse_edges(edges: Mapping[str, Iterable[str]]) -> dict[str, list[str]]:
+    reversed_edges: dict[str, list[str]] = {}
     for name, others in edges.items():
         for other in others:
-            found.setdefault(other, []).append(name)
-    return found
+            reversed_edges.setdefault(other, []).append(name)
+    return reversed_edges
 
 
-def _reachable(names: Collection[str], edges: Mapping[str, Iterable[str]]) -> set[str]:
-    found, waiting = set(names), list(names)
+def _find_reachable(names: Collection[str], edges: Mapping[str, Iterable[str]]) -> set[str]:
+    visited, waiting = set(names), list(names)
     while waiting:
-        new = set(edges.get(waiting.pop(), ())) - found
-        found |= new
+        new = set(edges.get(waiting.pop(), ())) - visited
+        visited |= new
         waiting += new
-    return found
+    return visited
 
 
-def has_passed(tree: str, rules: TaskRules, queue: MergeQueue, tasks: Mapping[str, BoardTask]) -> bool:
-    """Whether the latest run of the project's present check on exactly these files has passed."""
-    known = (*queue.checks, *(check for task in tasks.values() for check in task.checks or ()))
+def has_passed_check(tree: str, rules: TaskRules, queue: MergeQueue, tasks: Mapping[str, BoardTask]) -> bool:
+    """Return whether the latest run of the project's current check on exactly this tree has passed."""
+    checks = (*queue.checks, *(check for task in tasks.values() for check in task.checks or ()))
     commands = rules.check_hash
-    runs = [each for each in known if (each.tree, each.rules) == (tree, commands) and (each.output or not each.passed)]
+    runs = [each for each in checks if (each.tree, each.rules) == (tree, commands) and (each.output or not each.passed)]
     return bool(runs) and max(runs, key=lambda each: each.number).passed

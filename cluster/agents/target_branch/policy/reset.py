@@ -1,4 +1,4 @@
-"""A reset of the target as the user sees it before they agree: what is discarded, and what becomes of the tasks."""
+"""Describes a reset of the target before the user confirms it: what is discarded, and what happens to the tasks."""
 
 from __future__ import annotations
 
@@ -15,23 +15,23 @@ _LINES_SHOWN, _TASKS_NAMED = 20, 10
 
 
 def backup_branch(commit: str) -> str:
-    """The branch that keeps a discarded tip."""
+    """Return the name of the branch that preserves a discarded tip of the target."""
     return f"swoosh/discarded/{commit[:12]}"
 
 
 @dataclass(frozen=True, slots=True)
-class Reset:
-    """What `swoosh target reset` is about to do.
+class ResetPlan:
+    """Describes what `swoosh target reset` is about to do.
 
     Attributes:
-        commit: where ``branch`` goes, from its present ``tip``.
-        recorded: the commit that the log has for the target, as it is named in the step; empty if it has none.
-        discarded: the tips that are given up. If the branch is at one of them, that is the last.
-        missing: those of them that the repository does not have, so that they cannot be kept.
+        commit: the commit to which ``branch`` moves from its current ``tip``.
+        recorded: the target's commit in the log, which the step must name. It is empty if the log has none.
+        discarded: the tips that are given up. If the branch is at one of them, that one is last.
+        missing: the discarded tips that the repository lacks, so that they cannot be backed up.
         reopened, dropped: the tasks that the target loses.
-        commits: the other commits that it loses, oldest first.
+        commits: the other commits that the target loses, oldest first.
         foreign: the lost commits that the log lists as foreign.
-        reverts: unfinished tasks that were to revert one of the lost tasks, and are dropped.
+        reverts: the unfinished tasks that were to revert one of the lost tasks, and are dropped.
     """
 
     branch: str
@@ -47,48 +47,53 @@ class Reset:
     reverts: tuple[str, ...]
 
     @property
-    def kept(self) -> dict[str, str]:
-        """{branch: commit} for the discarded tips that can be kept."""
+    def backups(self) -> dict[str, str]:
+        """The backup branch of each discarded tip that the repository has, as {branch: commit}."""
         return {backup_branch(commit): commit for commit in self.discarded if commit not in self.missing}
 
-    def document(self) -> dict[str, Any]:
-        """For the JSON output."""
+    def to_json(self) -> dict[str, Any]:
+        """Return the reset as a dictionary for the command's JSON output."""
         tasks = {"reopened": self.reopened, "dropped": (*self.dropped, *self.reverts)}
         commits = [{"commit": each.id, "subject": each.subject} for each in self.commits]
-        return {"target": self.branch, "commit": self.commit.id, **tasks, "commits": commits, "kept": self.kept}
+        return {"target": self.branch, "commit": self.commit.id, **tasks, "commits": commits, "kept": self.backups}
 
 
-def to_drop(lost: list[str], tasks: Mapping[str, BoardTask], *, drop: bool) -> set[str]:
-    """Which of the lost tasks are dropped: all with ``drop``, and else the reverts of tasks that are lost, too, and
-    removed tasks, which nobody could do again."""
+def select_tasks_to_drop(lost: list[str], tasks: Mapping[str, BoardTask], *, drop: bool) -> set[str]:
+    """Return which of the lost tasks are dropped instead of reopened.
+
+    With ``drop``, all are. Otherwise only reverts of other lost tasks are, and tasks that were removed after the
+    retention period, which nobody could do again.
+    """
     names = set(lost)
     return names if drop else {name for name in lost if tasks[name].removed or reverted_by(tasks[name]) in names}
 
 
-def unfinished_reverts(lost: list[str], tasks: Mapping[str, BoardTask]) -> list[str]:
-    """The reverts of lost tasks that are not on the target yet. They would undo the work when it is done again."""
+def find_unfinished_reverts(lost: list[str], tasks: Mapping[str, BoardTask]) -> list[str]:
+    """Return the unmerged reverts of lost tasks. They would undo the work once it has been done again."""
     names = set(lost)
     return [
         name for name, task in tasks.items() if reverted_by(task) in names and not (task.is_finished or name in names)
     ]
 
 
-def reset_lines(reset: Reset, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
-    """What the reset does, line by line."""
+def describe_reset(reset: ResetPlan, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
+    """Yield the lines that tell the user what the reset will do."""
     verb = "stays at" if reset.tip == reset.commit.id else "goes back to"
     yield f"{one_line(reset.branch)} {verb} {reset.commit.id[:SHORT]} ({short_line(reset.commit.subject)})."
     for names, fate in ((reset.reopened, "reopened and done again by agents"), (reset.dropped, "dropped")):
         if names:
             yield f"It loses {counted(len(names), 'merged task')}, to be {fate}:"
-            yield from _indented([f"{name}: {short_line(tasks[name].title)}" for name in names])
+            yield from _indent_and_truncate([f"{name}: {short_line(tasks[name].title)}" for name in names])
     if reset.commits:
         yield f"It loses {counted(len(reset.commits), 'commit')} of no task:"
-        yield from _indented([f"{each.id[:SHORT]} {short_line(each.subject)}" for each in reversed(reset.commits)])
+        yield from _indent_and_truncate(
+            [f"{each.id[:SHORT]} {short_line(each.subject)}" for each in reversed(reset.commits)]
+        )
     yield from (f"This repository lacks {commit[:SHORT]}, so that commit cannot be kept." for commit in reset.missing)
-    yield from _consequences(reset, tasks)
+    yield from _describe_consequences(reset, tasks)
 
 
-def _consequences(reset: Reset, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
+def _describe_consequences(reset: ResetPlan, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
     if reset.reverts:
         yield f"These reverts are no longer needed, and are dropped: {listed(reset.reverts, _TASKS_NAMED)}."
     lost = {*reset.reopened, *reset.dropped, *reset.reverts}
@@ -111,7 +116,7 @@ def _consequences(reset: Reset, tasks: Mapping[str, BoardTask]) -> Iterator[str]
         yield f"{reset.commit.id[:SHORT]} lies inside a batch, so its files were not checked without the later tasks."
 
 
-def _indented(lines: list[str]) -> Iterator[str]:
+def _indent_and_truncate(lines: list[str]) -> Iterator[str]:
     yield from (f"  {line}" for line in lines[:_LINES_SHOWN])
     if len(lines) > _LINES_SHOWN:
         yield f"  and {len(lines) - _LINES_SHOWN:,} more"

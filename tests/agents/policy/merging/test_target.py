@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.agents.policy.commits.model import Commit, Committer
-from cluster.agents.policy.merging.target import Drift, Remedy, foreign_commits, landed, remedy
+from cluster.agents.policy.merging.target import Drift, Remedy, find_checked_merge, foreign_commits, remedy
 from swoosh.state import BoardTask, Check
 
 PASSED, FAILED = Check(2, "batch", "tree-b", "", "passed"), Check(1, "batch", "tree-a", "", "failed")
@@ -17,7 +17,7 @@ def merge(name, tree, second="work", committer=Committer.MERGER):
 
 
 def test_a_task_has_landed_if_a_later_commit_of_its_batch_has_the_checked_tree():
-    assert landed("a", TASK, [merge("a", "tree-a"), merge("b", "tree-b", "other")]) == ("merge-a", PASSED)
+    assert find_checked_merge("a", TASK, [merge("a", "tree-a"), merge("b", "tree-b", "other")]) == ("merge-a", PASSED)
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,7 @@ def test_a_task_has_landed_if_a_later_commit_of_its_batch_has_the_checked_tree()
     ids=["its tree has failed", "the checked tree lies before it", "another submission", "merged by hand"],
 )
 def test_being_on_the_target_is_not_enough(commits):
-    assert landed("a", TASK, commits) is None
+    assert find_checked_merge("a", TASK, commits) is None
 
 
 def test_commits_of_others_and_unchecked_ones_are_foreign_whatever_they_call_themselves():
