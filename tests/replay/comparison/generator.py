@@ -305,15 +305,12 @@ class _Generator:
             if row.window and rng.random() < 0.9:
                 steer.await_window(solo, row.window)
         window = steer.await_next_window(solo) if row.name == "EXECUTION_NEXT_WINDOW" and rng.random() < 0.7 else None
-        is_careless = rng.random() < 0.06
+        is_careless = rng.random() < (0.06 if row.region == "tasks" else 0.2)
         keeps_refusal = is_careless or rng.random() < 0.25
         for _ in range(3):
             signer, behalf = self._signer(row, task)
-            item = solo.item(
-                solo.document(
-                    row.name, self._inputs(row, task, is_careless), signer=signer, behalf=behalf, window=window
-                )
-            )
+            sent = self._inputs(row, task, is_careless)
+            item = solo.item(solo.document(row.name, sent, signer=signer, behalf=behalf, window=window))
             if keeps_refusal or solo.accepts(item):
                 solo.apply(item)
                 return

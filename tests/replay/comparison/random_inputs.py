@@ -289,7 +289,7 @@ class RandomInputs:
             case _, _, "election":
                 return self._mostly(council.election, 1)
             case _, "pins", "":
-                return self._mostly(rng.choice((TOOLS["git"], ">=2,<3")), "1.0", "~2")
+                return rng.choice((TOOLS["git"], ">=2,<3", "1.0", "~2"))
             case "ENVIRONMENT_CAPACITY_ALLOCATED", _, "name":
                 return f"vm-{rng.randrange(3)}"
             case _, _, "asset":
