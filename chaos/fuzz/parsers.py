@@ -22,14 +22,14 @@ import swoosh
 from chaos.workload import receipts
 from chaos.workload.solo import Solo, the_chart
 from cluster import config
-from cluster.agents.forges.documents import Document
+from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.webhooks import WEBHOOK_READERS, WebhookReader
 from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plans.model import PlanError
 from cluster.agents.policy.plans.validation import validate
-from cluster.agents.receipts.audit import Demands, History, audit
-from cluster.agents.receipts.format import TRAILER, VERSION, Commit, parse_commit, parse_receipt
-from cluster.agents.receipts.text import audit_lines
+from cluster.agents.receipts.audit import AuditedHistory, AuditRequirements, audit_history
+from cluster.agents.receipts.format import TRAILER, VERSION, RawCommit, parse_commit, parse_receipt
+from cluster.agents.receipts.text import format_audit
 from cluster.agents.receipts.trust import parse_trust
 from cluster.integrity.stored import fields_of
 from cluster.providers import hmmm_votes, lenient
@@ -192,12 +192,16 @@ def _configuration() -> list[bytes]:
 
 
 def _event(forge: WebhookReader, data: bytes) -> object:
-    return forge.read_event(Document(lenient.parse(data)))
+    return forge.read_event(LenientJson(lenient.parse(data)))
 
 
-def _audited(commit: Commit) -> object:
-    found = audit(History([commit.id], {commit.id: commit}), {receipts.KEYS["admin"].principal: None}, Demands(True, 1))
-    return list(audit_lines(found, all_others=False)), msgspec.json.encode(found)
+def _audited(commit: RawCommit) -> object:
+    found = audit_history(
+        AuditedHistory([commit.id], {commit.id: commit}),
+        {receipts.KEYS["admin"].principal: None},
+        AuditRequirements(True, 1),
+    )
+    return list(format_audit(found, all_others=False)), msgspec.json.encode(found)
 
 
 def _merge_commits() -> list[bytes]:
@@ -208,7 +212,7 @@ def _merge_commits() -> list[bytes]:
 def _signed_body(body: bytes) -> object:
     """Damage to a commit seldom gets past its signature. So here the merger signs a damaged receipt."""
     start = f"Merge\n\n{TRAILER}: {VERSION} ".encode() + base64.b64encode(body) + b" "
-    draft = Commit(COMMIT, COMMIT, (COMMIT,), "", start + base64.b64encode(bytes(64)) + b"\n")
+    draft = RawCommit(COMMIT, COMMIT, (COMMIT,), "", start + base64.b64encode(bytes(64)) + b"\n")
     signature = bytes.fromhex(receipts.KEYS["helper"].sign_statement(parse_receipt(draft).covered))
     return _audited(draft._replace(message=start + base64.b64encode(signature) + b"\n"))
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 from functools import cache
 
 from cluster.agents.receipts.format import (
-    Approval,
     BatchCheck,
-    Certificate,
-    Identity,
     Receipt,
-    Submission,
-    with_receipt,
+    ReceiptApproval,
+    ReceiptCertificate,
+    ReceiptIdentity,
+    ReceiptSubmission,
+    append_receipt,
 )
 from swoosh import statements
 from swoosh.client import Key
@@ -29,19 +29,19 @@ KEYS = {name: Key.from_seed(name.encode().ljust(32)) for name in (*NAMES, "stran
 
 
 @cache
-def identity(name: str, role: str, issuer: str | None = "admin") -> Identity:
+def identity(name: str, role: str, issuer: str | None = "admin") -> ReceiptIdentity:
     """The entry for a key, with a certificate from ``issuer``."""
     key = KEYS[name].principal
     statement = statements.identity(key, name, [role], [])
-    certificates = (Certificate(NAMES.index(issuer), _signed(issuer, statement)),) if issuer else ()
-    return Identity(bytes.fromhex(key.removeprefix(CANONICAL)), name, (role,), (), certificates)
+    certificates = (ReceiptCertificate(NAMES.index(issuer), _signed(issuer, statement)),) if issuer else ()
+    return ReceiptIdentity(bytes.fromhex(key.removeprefix(CANONICAL)), name, (role,), (), certificates)
 
 
-def approval(name: str, task: str, commit: str, reason: str = "") -> Approval:
+def approval(name: str, task: str, commit: str, reason: str = "") -> ReceiptApproval:
     """A signed approval."""
     reason_hash = statements.text_hash(reason)
     signature = _signed(name, statements.verdict(PROJECT, task, commit, "approve", reason_hash))
-    return Approval(NAMES.index(name), bytes.fromhex(reason_hash.removeprefix(PREFIX)), signature)
+    return ReceiptApproval(NAMES.index(name), bytes.fromhex(reason_hash.removeprefix(PREFIX)), signature)
 
 
 def receipt(task: str, commit: str, checked_tree: str, *, position: int = 1, size: int = 1) -> Receipt:
@@ -51,7 +51,7 @@ def receipt(task: str, commit: str, checked_tree: str, *, position: int = 1, siz
         task=task,
         identities=tuple(identity(name, role, None if name == "admin" else "admin") for name, role in ROLES.items()),
         authors=(NAMES.index("ada"),),
-        submission=Submission(NAMES.index("ada"), _signed("ada", statements.submission(PROJECT, task, commit))),
+        submission=ReceiptSubmission(NAMES.index("ada"), _signed("ada", statements.submission(PROJECT, task, commit))),
         approvals=(approval("bo", task, commit),),
         required=1,
         required_at_merge=1,
@@ -64,7 +64,7 @@ def message(content: Receipt, tree: str, parents: list[str], signer: str = "help
     """The message of the merge commit with this receipt."""
     trailers = f"Task: {content.task}\nDone-by: ada\nApproved-by: bo\nChecked: make test"
     text = f"Merge task {content.task}: Write it\n\n{trailers}"
-    return with_receipt(text, content, tree, parents, KEYS[signer].sign_statement)
+    return append_receipt(text, content, tree, parents, KEYS[signer].sign_statement)
 
 
 def _signed(name: str, statement: bytes) -> bytes:

@@ -34,7 +34,7 @@ import msgspec
 from cluster.agents.git.command import GitError, git
 from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.names import is_locked, to_agent_name
-from cluster.agents.receipts.registry import read_identities, register, with_certificate
+from cluster.agents.receipts.registry import propose_with_certificate, read_identities, register_identity
 from cluster.runtime.durable import new_file
 from cluster.security.secret_files import write_private
 from swoosh import delegation, state, text
@@ -297,11 +297,13 @@ class Home(NamedTuple):
         if person is not None and delegation.REGISTRAR in person.roles:
             agent = delegation.agent_of(person, name)
             step = partial(propose, "AGENT_REGISTERED", inputs={"principal": key.principal, "name": name})
-            name, outcome = agent.name, await with_certificate(client, key.principal, agent, step)
+            name, outcome = agent.name, await propose_with_certificate(client, key.principal, agent, step)
         else:
             if any(each.name == name for each in identities.values()):
                 name = f"{name}-{to_agent_name(platform.node())}"
-            outcome = await register(client, key.principal, state.Identity(name, AGENT_ROLES, (project,)), propose)
+            outcome = await register_identity(
+                client, key.principal, state.Identity(name, AGENT_ROLES, (project,)), propose
+            )
         if isinstance(outcome, Refused) and outcome.code != Code.IDEM_KEY_REUSED:
             command = f"swoosh identity add {name} {key.principal} --role agent --key admin.pem"
             raise PermissionError(

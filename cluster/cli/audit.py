@@ -13,9 +13,9 @@ from cluster.agents.home import find_home, read_trusted_keys
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import listed, one_line
 from cluster.agents.receipts import audit as audits
-from cluster.agents.receipts.comparing import compare
-from cluster.agents.receipts.history import default_revisions, read_history
-from cluster.agents.receipts.text import audit_lines
+from cluster.agents.receipts.comparing import read_repository_facts
+from cluster.agents.receipts.history import list_default_revisions, read_history
+from cluster.agents.receipts.text import format_audit
 from cluster.agents.receipts.trust import Trust, parse_trust
 from cluster.cli.errors import run
 from cluster.cli.messages import fail
@@ -57,27 +57,31 @@ def audit(
     swoosh/merged. The exit code is 1 if anything fails, and 2 if nothing could be audited. See docs/receipts.md.
     """
 
-    async def read() -> tuple[Trust, list[str], audits.Audit]:
+    async def read() -> tuple[Trust, list[str], audits.AuditResult]:
         home = await find_home(Path.cwd())
         trust = parse_trust(keys or await read_trusted_keys(home))
-        revisions = [revision] if revision else await default_revisions(home.top)
+        revisions = [revision] if revision else await list_default_revisions(home.top)
         history = await read_history(home.top, revisions)
-        comparison = await compare(home.top, history, all_merges=strict)
-        return trust, revisions, audits.audit(history, trust, audits.Demands(strict, approvals), comparison)
+        comparison = await read_repository_facts(home.top, history, all_merges=strict)
+        return (
+            trust,
+            revisions,
+            audits.audit_history(history, trust, audits.AuditRequirements(strict, approvals), comparison),
+        )
 
     try:
         trust, revisions, found = run(read())
     except (RepositoryError, OSError, ValueError) as error:
         fail(str(error), CANNOT_AUDIT)
     if agent:
-        found = audits.work_of(found, agent)
+        found = audits.filter_by_agent(found, agent)
     if output == "json":
         trusted = {key: roles and sorted(roles) for key, roles in trust.items()}
         _print_json({"revisions": revisions, "trusted": trusted, **msgspec.structs.asdict(found)})
     else:
         whose = f"the work of {agent} in " if agent else ""
         click.echo(one_line(f"Audit of {whose}{', '.join(revisions)}, trusting {listed(list(trust), 3) or 'no key'}"))
-        click.echo("\n".join(["", *audit_lines(found, all_others=bool(agent))]))
+        click.echo("\n".join(["", *format_audit(found, all_others=bool(agent))]))
     if not found.ok:
         raise click.exceptions.Exit(1)
 

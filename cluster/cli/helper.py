@@ -64,7 +64,7 @@ def helper(
     --sandbox limits them. See docs/merging.md.
     """
     from cluster.agents.credentials import CREDENTIALS
-    from cluster.agents.forges.tokens import NoToken, Tokens, guard_tokens
+    from cluster.agents.forges.tokens import NoToken, TokenFinder, guard_tokens
     from cluster.agents.workspace.sandbox import choose
     from cluster.worker.helper import ForgeAccess, Helper, Settings
 
@@ -76,7 +76,7 @@ def helper(
         raise click.UsageError("--pull-requests and --forge-token-file must be given together; or use --forge")
     if forge:
         guard_tokens()
-    tokens = Tokens(forge_token_file, SystemClock())
+    tokens = TokenFinder(forge_token_file, SystemClock())
     access = ForgeAccess(tokens, forge_api or None, ForgeKind(kind) if kind else None) if forge or kind else None
 
     async def go() -> None:

@@ -12,7 +12,7 @@ from typing import Any
 import click
 import msgspec
 
-from cluster.agents.receipts.registry import Registry, read_identities, register
+from cluster.agents.receipts.registry import IdentityCache, read_identities, register_identity
 from cluster.agents.receipts.trust import RECEIPT_ROLES
 from cluster.cli.connection import Connection, connected
 from cluster.cli.formatting import signer_end
@@ -68,7 +68,7 @@ def add(
 
     async def send(client: Client) -> Outcome:
         new = Identity(name, _listed(roles), _listed(projects))
-        return await register(client, principal, new, partial(submit, client, on_stale="resubmit"))
+        return await register_identity(client, principal, new, partial(submit, client, on_stale="resubmit"))
 
     report(connection, connection.ask(send, key))
 
@@ -84,8 +84,8 @@ def certify(connection: Connection, yes: bool, key: Key) -> None:
     registered. Their names and roles stay as they are.
     """
 
-    async def read(client: Client) -> Registry:
-        registry = Registry(client)
+    async def read(client: Client) -> IdentityCache:
+        registry = IdentityCache(client)
         await registry.refresh()
         return registry
 
@@ -123,7 +123,7 @@ def _is_delegated(identity: Identity, identities: Mapping[str, Identity]) -> boo
 
 async def _certify(client: Client, principal: str, identity: Identity, decided_on: str) -> Outcome:
     """Register a key again as it is. It is refused if anything has changed since ``decided_on``, such as its roles."""
-    return await register(client, principal, identity, partial(submit, client, decided_on=decided_on))
+    return await register_identity(client, principal, identity, partial(submit, client, decided_on=decided_on))
 
 
 def _listed(texts: tuple[str, ...]) -> tuple[str, ...]:

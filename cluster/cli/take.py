@@ -13,8 +13,8 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local.records import load
 from cluster.agents.policy.text import SHORT, one_line
-from cluster.agents.receipts.format import Identity
-from cluster.agents.receipts.registry import Registry
+from cluster.agents.receipts.format import ReceiptIdentity
+from cluster.agents.receipts.registry import IdentityCache
 from cluster.agents.receipts.writing import certificate_chain
 from cluster.agents.take.destination import CheckoutUnfinished
 from cluster.agents.take.taker import TakeCheckState, TakeOptions, Taker, TakeResult
@@ -88,12 +88,12 @@ def take(
         runs_hooks=not no_verify, runs_check=not no_check, check_seconds=check_timeout,
     )  # fmt: skip
 
-    async def read(client: Client) -> tuple[Seen, MergeQueue, tuple[Identity, ...]]:
-        registry = Registry(client)
+    async def read(client: Client) -> tuple[Seen, MergeQueue, tuple[ReceiptIdentity, ...]]:
+        registry = IdentityCache(client)
         await registry.refresh()
         return *await Board(client, project).read_with_queue(), certificate_chain(key.principal, registry)
 
-    async def go(board: Seen, queue: MergeQueue, signer: tuple[Identity, ...]) -> TakeResult:
+    async def go(board: Seen, queue: MergeQueue, signer: tuple[ReceiptIdentity, ...]) -> TakeResult:
         mode = await choose(SandboxMode(sandbox) if sandbox else _last_sandbox(home), SandboxMode.PROTECT, say)
         return await Taker(
             Workspaces(home, SystemClock(), mode), board, queue, signer, key.sign_statement, request, say

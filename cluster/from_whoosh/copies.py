@@ -12,7 +12,7 @@ from urllib.parse import unquote
 
 from msgspec.structs import replace
 
-from cluster.agents.forges.documents import Document
+from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.event import Event
@@ -115,7 +115,7 @@ def _ingest(_: WhooshSettings, __: int, ___: str, said: _Said) -> Event:
 
 
 def _webhook(whoosh: WhooshSettings, now_ms: int, _: str, said: _Said) -> Event | None:
-    event = WEBHOOK_READERS["gitea"].read_event(Document(said))
+    event = WEBHOOK_READERS["gitea"].read_event(LenientJson(said))
     if briefs.is_brief(event):
         inputs = councils.created(briefs.project_of(event), briefs.brief(whoosh, now_ms, event)).inputs
         where = issues.repositories(said)

@@ -133,7 +133,7 @@ async def verify_webhook(request: web.Request, forge: str, take: Callable[[bytes
     node, name = request.app[NODE], WEBHOOK_READERS[forge].name
     config, key = node.config, f"issues.{forge}_secret"
     secrets = [config.issues.secrets.get(forge, ""), config.whoosh.gitea_secret if forge == "gitea" else ""]
-    seals = [WEBHOOK_READERS[forge].seal(secret, request.headers) for secret in secrets if secret]
+    seals = [WEBHOOK_READERS[forge].make_verifier(secret, request.headers) for secret in secrets if secret]
     if not seals:
         charge_caller(request, "")
         do = f"an operator sets {key} of every node to the secret of the webhook"

@@ -17,8 +17,8 @@ from urllib.parse import unquote, urlsplit
 
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges import discovery
-from cluster.agents.forges.discovery import LABEL, Connection, GitRemote
-from cluster.agents.forges.tokens import NamedBy, Tokens
+from cluster.agents.forges.discovery import LABEL, ForgeConnection, GitRemote
+from cluster.agents.forges.tokens import HostChosenBy, TokenFinder
 from cluster.agents.home import Home, find_home, open_cached_clone
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.issues.driver import IssueSync
@@ -48,7 +48,7 @@ class ForgeAccess:
     ``only_pull_requests`` is the kind that ``--pull-requests`` names. Without it, issues are followed too.
     """
 
-    tokens: Tokens
+    tokens: TokenFinder
     api: str | None = None
     only_pull_requests: ForgeKind | None = None
 
@@ -183,7 +183,7 @@ class Helper:
         delivering = merger(forge=forge, delivery=delivery)
         if kind is None:
             found = await discovery.check_rights(connection)
-            await discovery.check_push(connection, (await board.read()).rules.base, self.clock)
+            await discovery.check_push_access(connection, (await board.read()).rules.base, self.clock)
             await discovery.create_label(connection, found)
             issues.append(
                 IssueSync(
@@ -198,11 +198,11 @@ class Helper:
         board.tell(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
         await until_one_ends(delivering.run(), *(each.run() for each in issues))
 
-    async def _connect(self, remote: GitRemote, access: ForgeAccess) -> Connection:
+    async def _connect(self, remote: GitRemote, access: ForgeAccess) -> ForgeConnection:
         """With ``--pull-requests``, the token is for the host of any project. It may lack the right to push."""
         kind = access.only_pull_requests
-        named_by = NamedBy.USER if kind or access.api or self.settings.projects else NamedBy.PROJECT
-        return await discovery.connect(
+        named_by = HostChosenBy.USER if kind or access.api or self.settings.projects else HostChosenBy.PROJECT
+        return await discovery.connect_to_forge(
             remote, kind, access.api, access.tokens, named_by, self.clock, for_git=kind is None
         )
 

@@ -7,7 +7,7 @@ from cluster.agents.home import find_home
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.status.result import result_of
-from cluster.agents.receipts.audit import Demands, audit
+from cluster.agents.receipts.audit import AuditRequirements, audit_history
 from cluster.agents.receipts.history import read_history
 from cluster.agents.revert.request import revert_task
 from cluster.agents.take.outstanding import read_outstanding_work
@@ -44,8 +44,8 @@ async def test_untaken_work_is_carried_to_a_rebuilt_target_and_can_be_taken(stor
     one, two = (await story.tasks()).values()
     assert [one.merged, two.merged] == story.atlas.git("rev-parse", f"{TARGET}^", TARGET).split()
     assert (one.removed, has_receipt(story, one.merged), has_receipt(story)) == (True, False, True)
-    found = audit(
-        await read_history(story.atlas.path, [TARGET]), {story.board("pam").client.principal: None}, Demands()
+    found = audit_history(
+        await read_history(story.atlas.path, [TARGET]), {story.board("pam").client.principal: None}, AuditRequirements()
     )
     assert [each.task for each in found.merges] == ["two"] and one.merged in [each.commit for each in found.others]
     assert one.merged not in [each.commit for each in found.faults]

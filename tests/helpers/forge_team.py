@@ -7,8 +7,8 @@ from cluster.agents.interfaces import AgentIdentity, SandboxMode
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.receipts.audit import Demands, audit
-from cluster.agents.receipts.comparing import compare
+from cluster.agents.receipts.audit import AuditRequirements, audit_history
+from cluster.agents.receipts.comparing import read_repository_facts
 from cluster.agents.receipts.history import read_history
 from cluster.agents.receipts.trust import parse_trust
 from cluster.agents.runner.attempt import Attempt
@@ -109,7 +109,12 @@ class Team(Story):
         """The tasks that the manual's audit for CI verifies at the forge. It must find no fault."""
         keys, history = self.world.solo.principals, await read_history(self.atlas.path, [revisions])
         trust = parse_trust([f"{keys[name]}={role}" for name, role in _ROLES.items()])
-        found = audit(history, trust, Demands(True, 1), await compare(self.atlas.path, history, all_merges=True))
+        found = audit_history(
+            history,
+            trust,
+            AuditRequirements(True, 1),
+            await read_repository_facts(self.atlas.path, history, all_merges=True),
+        )
         assert not found.faults, found.faults
         return [each.merge.task for each in found.changes] + [each.task for each in found.merges]
 

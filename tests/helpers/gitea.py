@@ -26,8 +26,8 @@ from urllib.parse import quote, urlencode
 
 import pytest
 
-from cluster.agents.forges.address import address_of
-from cluster.agents.forges.registry import forge_of
+from cluster.agents.forges.address import derive_forge_address
+from cluster.agents.forges.registry import create_forge_client
 from cluster.chaos.programs import answers, free_port
 from cluster.runtime.clock import SystemClock
 from swoosh.state import ForgeKind
@@ -221,7 +221,7 @@ class GiteaRepository:
         async def find_token():
             return token or self.gitea.tokens[user]
 
-        return forge_of(address_of(self.kind, remote or self.remote), find_token, SystemClock())
+        return create_forge_client(derive_forge_address(self.kind, remote or self.remote), find_token, SystemClock())
 
     def call(self, by, method, path, /, **body):
         return self.gitea.call(by, method, f"/repos/{self.path}{path}", **body)

@@ -17,8 +17,8 @@ from chaos.workload import steer
 from chaos.workload.solo import Solo
 from cluster.agents.checks.result import CheckResult, CheckStatus
 from cluster.agents.compatibility.merger_board import MergerBoard
-from cluster.agents.forges.address import address_of
-from cluster.agents.forges.registry import forge_of
+from cluster.agents.forges.address import derive_forge_address
+from cluster.agents.forges.registry import create_forge_client
 from cluster.agents.git.branches import rework_branch, task_branch
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.merger import Merger
@@ -131,7 +131,9 @@ class Helper:
             fails = team.fails(team.objects.files(commit), rules)
             return CheckResult(CheckStatus.FAILED, "a test fails") if fails else CheckResult()
 
-        forge = forge_of(address_of(server.kind, server.remote, server.api), token, team.clock, send)
+        forge = create_forge_client(
+            derive_forge_address(server.kind, server.remote, server.api), token, team.clock, send
+        )
         plain = _Board(team.world, "pam", self._call)
         board = MergerBoard(plain.client, PROJECT, team.clock)
         board.changes, repository = plain.changes, FakeMergeRepository(clone, self._call, check)

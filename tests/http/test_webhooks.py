@@ -375,7 +375,7 @@ async def test_a_brief_is_kept_whole_or_refused(site: Site) -> None:
 
 def test_github_gives_an_example_of_its_signature() -> None:
     digits = "757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17"
-    seal = GitHubWebhooks().seal("It's a Secret to Everybody", {"X-Hub-Signature-256": f"sha256={digits}"})
+    seal = GitHubWebhooks().make_verifier("It's a Secret to Everybody", {"X-Hub-Signature-256": f"sha256={digits}"})
     for piece in (b"Hello, ", b"World!"):
         seal.take(piece)
     assert seal.holds()

@@ -18,7 +18,7 @@ import tempfile
 from pathlib import Path
 
 from chaos.live import LiveCluster, free_base_port
-from cluster.agents.receipts.registry import register
+from cluster.agents.receipts.registry import register_identity
 from cluster.cli.init import Plan, create
 from cluster.cli.local_cluster import PEOPLE
 from cluster.runtime.clock import SystemClock
@@ -215,7 +215,7 @@ async def fill_following(board: Board) -> None:
 async def add_follow_up(admin: Client, endpoints: list[str]) -> None:
     """A task that an agent has added."""
     key = Key.generate()
-    await register(admin, key.principal, Identity("ada", ("agent",), ("atlas",)), admin.propose)
+    await register_identity(admin, key.principal, Identity("ada", ("agent",), ("atlas",)), admin.propose)
     async with Client(endpoints, key=key) as client:
         added = await Board(client, "atlas").add([{"id": "follow-up", "title": "A task that an agent has added"}])
     assert isinstance(added, Accepted), added

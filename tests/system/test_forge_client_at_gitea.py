@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from cluster.agents.forges.interface import ForgeError
-from cluster.agents.forges.policy.items import CheckState
+from cluster.agents.forges.policy.items import ForgeCheckState
 from cluster.agents.pull_requests.policy.checks import counted_failures
 from tests.helpers.gitea import GiteaRepository, Refused, shared_gitea
 
@@ -45,7 +45,10 @@ async def test_a_private_repository_of_an_organization_with_teams():
     assert place.label_names() == []
     number = place.open_issue("eve", "Title", "Text")
     place.call("grace", "POST", f"/issues/{number}/labels", labels=["swoosh"])
-    (issue,), (labelled,) = await forge.labelled_issues("swoosh"), (await forge.issue_conversation(number)).events
+    (issue,), (labelled,) = (
+        await forge.list_labelled_issues("swoosh"),
+        (await forge.read_issue_conversation(number)).events,
+    )
     labelled_ms = max(labelled.at_ms, issue.updated_ms)  # Gitea may update the issue in the second after the event
     assert not await forge.may_be_edited_since(issue, labelled_ms)
     place.next_second()
@@ -59,14 +62,14 @@ async def test_a_private_repository_of_an_organization_with_teams():
 
 async def test_an_empty_repository_is_named_as_the_cause():
     with pytest.raises(ForgeError, match="Push a first commit"):
-        await shared_gitea().new_repository(empty=True).client().open_pulls()
+        await shared_gitea().new_repository(empty=True).client().list_open_pulls()
 
 
 async def test_a_label_that_exists_twice_hides_no_issue():
     place = shared_gitea().new_repository(empty=True)
     number = place.open_issue("ada", "Title", labels=["swoosh"])
     place.call("ada", "POST", "/labels", name="swoosh", color="#00aabb")
-    assert [each.number for each in await place.client().labelled_issues("swoosh")] == [number]
+    assert [each.number for each in await place.client().list_labelled_issues("swoosh")] == [number]
 
 
 async def test_a_failed_job_of_gitea_actions_has_its_log():
@@ -86,10 +89,10 @@ async def test_a_failed_job_of_gitea_actions_has_its_log():
     as_runner("UpdateTask", login, state={"id": task["id"], "result": "RESULT_FAILURE"})
 
     forge = place.client(token=place.gitea.new_token("ada"))
-    (failed,) = (each for each in await forge.checks(commit) if each.state is CheckState.FAILED)
+    (failed,) = (each for each in await forge.checks(commit) if each.state is ForgeCheckState.FAILED)
     assert failed.name == "CI / tests (push)" and failed.url.startswith(f"{place.url}/actions/runs/")
-    assert await forge.check_log(failed) == "3 tests failed"
-    assert await place.client("grace").check_log(failed) is None, "Gitea lists runs only for an owner"
+    assert await forge.read_check_log(failed) == "3 tests failed"
+    assert await place.client("grace").read_check_log(failed) is None, "Gitea lists runs only for an owner"
 
 
 async def test_the_checks_that_count_are_those_for_which_gitea_refuses_the_merge():

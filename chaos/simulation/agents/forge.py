@@ -13,15 +13,15 @@ from chaos.simulation.agents.truth import BASE, World
 from cluster.agents.forges.interface import ForgeError, ForgeUnusable, NotFound
 from cluster.agents.forges.policy.branch_rules import BranchRules
 from cluster.agents.forges.policy.items import (
-    Comment,
-    Conversation,
-    Event,
-    EventKind,
     ForgeCheck,
-    Pull,
-    Repository,
-    Review,
-    Reviews,
+    ForgeComment,
+    ForgeConversation,
+    ForgeEvent,
+    ForgeEventKind,
+    ForgePull,
+    ForgeRepository,
+    ForgeReview,
+    ForgeReviews,
 )
 from cluster.agents.interfaces import RemoteUnavailable
 from swoosh.state import ForgeKind, PullState
@@ -42,10 +42,10 @@ class Style(StrEnum):
 class Request:
     """A pull request, and all that has happened at it."""
 
-    pull: Pull
-    events: list[Event] = field(default_factory=list)
-    comments: list[Comment] = field(default_factory=list)
-    reviews: list[Review] = field(default_factory=list)
+    pull: ForgePull
+    events: list[ForgeEvent] = field(default_factory=list)
+    comments: list[ForgeComment] = field(default_factory=list)
+    reviews: list[ForgeReview] = field(default_factory=list)
 
     @property
     def task(self) -> str:
@@ -88,17 +88,17 @@ class Site:
     def open(self, branch: str, title: str, text: str, *, is_draft: bool) -> Request:
         number, head = len(self._requests) + 1, self._world.branches[branch]
         about = f"{_URL}/pulls/{number}", PullState.OPEN, branch, BASE, head, title, text, BOT, self.next_ms()
-        self._requests.append(Request(Pull(number, *about, is_draft=is_draft)))
+        self._requests.append(Request(ForgePull(number, *about, is_draft=is_draft)))
         return self._requests[-1]
 
     def close(self, request: Request, by: str) -> None:
-        self._event(request, EventKind.CLOSED, by, PullState.CLOSED)
+        self._event(request, ForgeEventKind.CLOSED, by, PullState.CLOSED)
 
     def reopen(self, request: Request) -> None:
-        self._event(request, EventKind.REOPENED, MAINTAINER, PullState.OPEN)
+        self._event(request, ForgeEventKind.REOPENED, MAINTAINER, PullState.OPEN)
 
-    def _event(self, request: Request, kind: EventKind, by: str, state: PullState) -> None:
-        request.events.append(Event(f"event-{(at_ms := self.next_ms())}", kind, by, at_ms))
+    def _event(self, request: Request, kind: ForgeEventKind, by: str, state: PullState) -> None:
+        request.events.append(ForgeEvent(f"event-{(at_ms := self.next_ms())}", kind, by, at_ms))
         self.change(request, state=state)
 
     def merge(self, request: Request, style: Style) -> bool:
@@ -146,8 +146,8 @@ class FakeForge:
             raise NotFound(f"there is no pull request {number}")
         return self._site.requests[number - 1]
 
-    async def repository(self) -> Repository:
-        return Repository(_URL, BASE, BOT, may_push=True, has_issues=False)
+    async def repository(self) -> ForgeRepository:
+        return ForgeRepository(_URL, BASE, BOT, may_push=True, has_issues=False)
 
     async def has_rights(self, login: str) -> bool:
         return login in (BOT, MAINTAINER)
@@ -156,23 +156,23 @@ class FakeForge:
         async with self._call("branch_rules"):
             return BranchRules()
 
-    async def open_pulls(self) -> list[Pull]:
+    async def list_open_pulls(self) -> list[ForgePull]:
         async with self._call("open_pulls"):
             return [each.pull for each in self._site.requests if each.is_open]
 
-    async def changed_pulls(self, since_ms: int) -> list[Pull]:
+    async def list_changed_pulls(self, since_ms: int) -> list[ForgePull]:
         async with self._call("changed_pulls"):
             return [each.pull for each in self._site.requests if each.pull.updated_ms > since_ms]
 
-    async def pull(self, number: int) -> Pull:
+    async def pull(self, number: int) -> ForgePull:
         async with self._call("pull"):
             return self._request(number).pull
 
-    async def find_pull(self, branch: str, base: str) -> Pull | None:
+    async def find_pull(self, branch: str, base: str) -> ForgePull | None:
         async with self._call("find_pull"):
             return next((each.pull for each in reversed(self._site.requests) if each.pull.branch == branch), None)
 
-    async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> Pull:
+    async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> ForgePull:
         async with self._call("open_pull"):
             found = [each for each in self._site.requests if each.is_open and each.pull.branch == branch]
             try:
@@ -196,27 +196,27 @@ class FakeForge:
     async def comment_on_pull(self, number: int, text: str) -> None:
         async with self._call("comment_on_pull"):
             request, at_ms = self._request(number), self._site.next_ms()
-            request.comments.append(Comment(f"comment-{at_ms}", BOT, at_ms, text))
+            request.comments.append(ForgeComment(f"comment-{at_ms}", BOT, at_ms, text))
             self._site.change(request)
 
-    async def pull_conversation(self, number: int) -> Conversation:
+    async def read_pull_conversation(self, number: int) -> ForgeConversation:
         async with self._call("pull_conversation"):
             request = self._request(number)
-            return Conversation(tuple(request.events), tuple(request.comments))
+            return ForgeConversation(tuple(request.events), tuple(request.comments))
 
-    async def reviews(self, number: int) -> Reviews:
+    async def reviews(self, number: int) -> ForgeReviews:
         async with self._call("reviews"):
-            return Reviews(tuple(self._request(number).reviews))
+            return ForgeReviews(tuple(self._request(number).reviews))
 
     async def checks(self, commit: str) -> list[ForgeCheck]:
         async with self._call("checks"):
             return self._site.checks.get(commit, [])
 
-    async def check_log(self, check: ForgeCheck) -> str | None:
+    async def read_check_log(self, check: ForgeCheck) -> str | None:
         return None
 
     async def _without_issues(self, *_: object, **__: object) -> NoReturn:
         raise ForgeError("the repository has no issues")
 
-    ensure_label = labelled_issues = changed_issues = issue = issue_conversation = _without_issues
+    ensure_label = list_labelled_issues = list_changed_issues = issue = read_issue_conversation = _without_issues
     may_be_edited_since = comment_on_issue = edit_issue_comment = close_issue = _without_issues

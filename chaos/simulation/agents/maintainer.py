@@ -9,7 +9,7 @@ from chaos.simulation.agents.forge import MAINTAINER, Request, Site, Style
 from chaos.simulation.agents.git import appended
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.truth import BASE, World
-from cluster.agents.forges.policy.items import CheckState, ForgeCheck, Review, ReviewKind
+from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, ForgeReview, ReviewKind
 from swoosh.state import PullState
 
 ACTS = (*("push", "review", "merge") * 3, "update", "fail_ci", "close", "reopen", "delete", "commit")
@@ -72,13 +72,13 @@ class Maintainer:
 
     def _do_review(self, request: Request) -> bool:
         at_ms, kind = self._site.next_ms(), ReviewKind.CHANGES_REQUESTED
-        request.reviews.append(Review(f"review-{at_ms}", kind, MAINTAINER, at_ms, "Not yet", request.pull.head))
+        request.reviews.append(ForgeReview(f"review-{at_ms}", kind, MAINTAINER, at_ms, "Not yet", request.pull.head))
         self._site.change(request)
         return True
 
     def _do_fail_ci(self, request: Request) -> bool:
         at_ms, head = self._site.next_ms(), self._world.branches[request.pull.branch]
-        self._site.checks[head] = [ForgeCheck(f"check-{at_ms}", "ci", CheckState.FAILED, at_ms, "a test fails")]
+        self._site.checks[head] = [ForgeCheck(f"check-{at_ms}", "ci", ForgeCheckState.FAILED, at_ms, "a test fails")]
         return True
 
     def _do_close(self, request: Request) -> bool:

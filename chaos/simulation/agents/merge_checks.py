@@ -14,8 +14,8 @@ from chaos.simulation.agents.defects import clash, defects
 from chaos.simulation.agents.git import Tree
 from chaos.simulation.agents.merge_repository import MERGER
 from chaos.simulation.agents.truth import TARGET, Guarantee, World
-from cluster.agents.receipts.audit import MERGER_EMAIL, Demands, History, audit
-from cluster.agents.receipts.format import Commit
+from cluster.agents.receipts.audit import MERGER_EMAIL, AuditedHistory, AuditRequirements, audit_history
+from cluster.agents.receipts.format import RawCommit
 from swoosh.client.tasks import Seen
 from swoosh.state import BoardTask, TaskState
 
@@ -240,7 +240,7 @@ class MergeChecks:
             return  # a copy of a receipt is verified by the id of its change, which takes real git
         commits = {name: self._as_stored(name) for name in reversed(objects.oldest_first(objects.history(tip)))}
         trust = dict.fromkeys(world.context.client_keys[role].principal for role in ("admin", "operator"))
-        found = audit(History([tip], commits), trust, Demands())
+        found = audit_history(AuditedHistory([tip], commits), trust, AuditRequirements())
         for fault in found.faults:
             self._broken(Guarantee.CHECKED, f"the audit rejects {self._named({fault.commit})}: {fault.reason}")
         proven = {each.commit for each in found.merges if each.checked_at and self._has_passed(each.checked_at)}
@@ -250,7 +250,7 @@ class MergeChecks:
             if world.board.tasks[name].merged not in proven:
                 self._broken(Guarantee.CHECKED, f"the audit finds no checked commit for {name}")
 
-    def _as_stored(self, name: str) -> Commit:
+    def _as_stored(self, name: str) -> RawCommit:
         commit = self._objects.commits[name]
         email = MERGER_EMAIL if commit.author == MERGER else f"{commit.author}@example.org"
-        return Commit(name, commit.tree, commit.parents, email, commit.message.encode())
+        return RawCommit(name, commit.tree, commit.parents, email, commit.message.encode())

@@ -10,7 +10,7 @@ from cluster.agents.git.user_commits import SigningFailed
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.policy.commits.model import Change, SigningSettings
 from cluster.agents.receipts.change_format import Sign
-from cluster.agents.receipts.format import Identity
+from cluster.agents.receipts.format import ReceiptIdentity
 from swoosh.state import TaskRules
 
 
@@ -55,6 +55,6 @@ class FakePullCommits:
         self.receipts += changes
 
     async def extend_receipt(
-        self, task: str, submission: str, change: Change, signer: tuple[Identity, ...], sign: Sign
+        self, task: str, submission: str, change: Change, signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
         self.receipts.append(change)

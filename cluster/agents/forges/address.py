@@ -1,6 +1,6 @@
-"""From the address of a git remote to the addresses of its forge. Nothing here uses the network.
+"""Derives the addresses of a forge from the URL of a git remote, without using the network.
 
-A remote may have a password in it, so no message quotes one.
+A remote's URL may contain a password, so no message quotes it in full.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ _SCP_STYLE = re.compile(r"(?P<host>(?:[^/@]*@)?(?:\[[^/\]]+\]|[^/:]{2,})):(?!:)(
 
 
 @dataclass(frozen=True, slots=True)
-class Remote:
-    """The address of a git remote, without user and password. ``path`` has no outer slashes and no ``.git``."""
+class RemoteUrl:
+    """The parsed URL of a git remote, without user and password. ``path`` has no outer slashes and no ``.git``."""
 
     scheme: str
     host: str
@@ -30,12 +30,12 @@ class Remote:
 
     @property
     def is_web(self) -> bool:
-        """Whether git reaches it over HTTP or HTTPS."""
+        """Whether git reaches the remote over HTTP or HTTPS."""
         return self.scheme in _WEB_PORTS
 
     @property
     def origin(self) -> str:
-        """Where the host serves its pages. For SSH, that is taken to be HTTPS on the usual port."""
+        """The origin of the host's web pages. For an SSH remote, it is assumed to be HTTPS on the default port."""
         host = f"[{self.host}]" if ":" in self.host else self.host
         if not self.is_web:
             return f"https://{host}"
@@ -43,20 +43,20 @@ class Remote:
 
     @property
     def known_kind(self) -> ForgeKind | None:
-        """The kind of forge, if the host's name tells it."""
+        """The kind of forge, if the host is a well-known one such as github.com."""
         return next(
             (each.kind for each in FORGES.values() for host in each.hosts if fnmatchcase(self.host, host)), None
         )
 
 
-def parse_remote(url: str) -> Remote:
-    """Read a URL, or an address such as ``git@host:team/atlas.git``.
+def parse_remote(url: str) -> RemoteUrl:
+    """Parse a remote's URL, or an address such as ``git@host:team/atlas.git``.
 
     Raises:
         ValueError: it does not name a host and a repository with its owner.
     """
-    if "://" not in url and (found := _SCP_STYLE.fullmatch(url)):
-        url = f"ssh://{found['host']}/{found['path']}"
+    if "://" not in url and (match := _SCP_STYLE.fullmatch(url)):
+        url = f"ssh://{match['host']}/{match['path']}"
     try:
         parts = urlsplit(url)
         host, port = parts.hostname, parts.port
@@ -64,35 +64,36 @@ def parse_remote(url: str) -> Remote:
         raise ValueError("the address of the remote is not a valid URL; correct it with `git remote set-url`") from None
     path = unquote(parts.path).strip("/").removesuffix(".git")
     if parts.scheme == "file" or not host or "/" not in path:
-        shown = re.sub(r"(?<=://).*@", "", url)
-        raise ValueError(f"{shown} is not hosted at a forge, so there can be no pull requests")
-    return Remote(parts.scheme, _ALIASES.get(host, host), port, path)
+        without_password = re.sub(r"(?<=://).*@", "", url)
+        raise ValueError(f"{without_password} is not hosted at a forge, so there can be no pull requests")
+    return RemoteUrl(parts.scheme, _ALIASES.get(host, host), port, path)
 
 
-def address_of(kind: ForgeKind, remote: str, api: str | None = None) -> ForgeAddress:
-    """Where the repository of a remote is. ``api`` is the address of the REST API, if it is not the usual one.
+def derive_forge_address(kind: ForgeKind, remote: str, api: str | None = None) -> ForgeAddress:
+    """Return the addresses of a remote's repository at a forge of this kind.
 
-    If the forge has subgroups, only ``api`` can tell that it is served below a path.
+    ``api`` is the address of the REST API, if it is not the default. For a forge with subgroups, only ``api`` can show
+    that the forge is served below a path.
 
     Raises:
-        ValueError: the remote is at no forge, or ``api`` is not a URL.
+        ValueError: the remote is not at a forge, or ``api`` is not a URL.
     """
-    forge, found = FORGES[kind], parse_remote(remote)
-    api = _checked(api) if api else None
+    forge, url = FORGES[kind], parse_remote(remote)
+    api = _validate_api_url(api) if api else None
     api_site = api.removesuffix(forge.api_path) if api and api.endswith(forge.api_path) else None
     if not forge.has_subgroups:
-        path = "/".join(found.path.split("/")[-2:])
-    elif found.is_web and api_site:
-        path = f"/{found.path}".removeprefix(f"{urlsplit(api_site).path}/").lstrip("/")
+        path = "/".join(url.path.split("/")[-2:])
+    elif url.is_web and api_site:
+        path = f"/{url.path}".removeprefix(f"{urlsplit(api_site).path}/").lstrip("/")
     else:
-        path = found.path
-    prefix = f"/{found.path.removesuffix(path)}".rstrip("/")
-    site = found.origin + prefix if found.is_web else api_site or found.origin
-    hosted = forge.hosted_api(found.host) if kind is found.known_kind else None
+        path = url.path
+    prefix = f"/{url.path.removesuffix(path)}".rstrip("/")
+    site = url.origin + prefix if url.is_web else api_site or url.origin
+    hosted = forge.hosted_api_url(url.host) if kind is url.known_kind else None
     return ForgeAddress(kind, api or hosted or site + forge.api_path, site, path)
 
 
-def _checked(api: str) -> str:
+def _validate_api_url(api: str) -> str:
     try:
         parts = urlsplit(api)
         is_valid = parts.scheme in _WEB_PORTS and parts.hostname and parts.port != 0 and not re.search("[@?#]", api)

@@ -1,4 +1,4 @@
-"""What the clients of all forges have in common."""
+"""Provides the base class and the helpers that the clients of all forges share."""
 
 from __future__ import annotations
 
@@ -7,28 +7,36 @@ from abc import abstractmethod
 from collections.abc import Iterable
 from typing import ClassVar
 
-from cluster.agents.forges.documents import GHOST, Document
-from cluster.agents.forges.http import ForgeHttp, Rejected
+from cluster.agents.forges.documents import GHOST, LenientJson
+from cluster.agents.forges.http import ForgeHttp, RequestRejected
 from cluster.agents.forges.interface import TITLE_CHARS_MAX, Forge, ForgeAddress, ForgeError, NotFound
-from cluster.agents.forges.policy.items import Comment, Conversation, Event, Pull, Review, ReviewComment, Reviews
+from cluster.agents.forges.policy.items import (
+    ForgeComment,
+    ForgeConversation,
+    ForgeEvent,
+    ForgePull,
+    ForgeReview,
+    ForgeReviews,
+    ReviewComment,
+)
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind, PullState
 
 RIGHTS_SECONDS = 600.0
-"""For how long a person's rights are remembered."""
+"""How long a person's write access is cached."""
 LAG_MS = 3_000
-"""How long a change may take to show in a list, while the list is read or the forge's replicas catch up."""
+"""How long a change may take to appear in a list, while the list is read or the forge's replicas catch up."""
 LABEL_COLOR = "1f6feb"
 
 
 class ForgeClient(Forge):
-    """The base of each forge's client.
+    """The base class of each forge's client.
 
     Attributes:
-        HIDDEN_MS: for how long after a change of an item another one may leave its time as it is.
-        HIDDEN_STEP_MS: in which steps ``updated_ms`` moves on meanwhile.
-        DRAFT_PREFIX: what the title of a draft begins with.
-        DRAFT_TITLE: all spellings of that.
+        HIDDEN_MS: for how long after one change of an item a second change may leave its timestamp unchanged.
+        HIDDEN_STEP_MS: the steps in which ``updated_ms`` advances during that time.
+        DRAFT_PREFIX: the prefix that SWOOSH puts before the title of a draft.
+        DRAFT_TITLE: a pattern for all spellings of that prefix.
     """
 
     HIDDEN_MS: ClassVar[int] = 1_000
@@ -48,22 +56,22 @@ class ForgeClient(Forge):
         if login.lower() in (GHOST, ""):
             return False
         now = self._clock.monotonic()
-        if (known := self._rights.get(login)) is not None and now < known[1]:
-            return known[0]
+        if (cached := self._rights.get(login)) is not None and now < cached[1]:
+            return cached[0]
         try:
-            may_write = await self._may_write(login)
+            may_write = await self._read_write_access(login)
         except NotFound:
             may_write = False
         self._rights = {name: each for name, each in self._rights.items() if now < each[1]}
         self._rights[login] = (may_write, now + RIGHTS_SECONDS)
         return may_write
 
-    async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> Pull:
+    async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> ForgePull:
         try:
             return await (self._create_draft if is_draft else self._create_pull)(branch, base, title, text)
-        except Rejected:
-            for pull in await self.open_pulls():
-                if is_between(pull, branch, base):
+        except RequestRejected:
+            for pull in await self.list_open_pulls():
+                if is_pull_between(pull, branch, base):
                     return pull
             raise
 
@@ -73,13 +81,13 @@ class ForgeClient(Forge):
             ready = self.DRAFT_TITLE.sub("", pull.title) or pull.branch
             await self._set_title(number, self._draft_title(ready) if is_draft else ready)
 
-    async def _create_draft(self, branch: str, base: str, title: str, text: str) -> Pull:
+    async def _create_draft(self, branch: str, base: str, title: str, text: str) -> ForgePull:
         return await self._create_pull(branch, base, self._draft_title(title), text)
 
     def _draft_title(self, title: str) -> str:
         return (self.DRAFT_PREFIX + title)[:TITLE_CHARS_MAX]
 
-    def _is_draft(self, item: Document) -> bool:
+    def _is_draft(self, item: LenientJson) -> bool:
         return bool(item["draft"] or self.DRAFT_TITLE.match(item["title"].text))
 
     @abstractmethod
@@ -87,61 +95,66 @@ class ForgeClient(Forge):
         """Replace only the title of a pull request."""
 
     @abstractmethod
-    async def _may_write(self, login: str) -> bool:
-        """Ask the forge for ``has_rights``. It may raise ``NotFound`` for a person who has none."""
+    async def _read_write_access(self, login: str) -> bool:
+        """Ask the forge whether a person may write to the repository.
+
+        It may raise ``NotFound`` instead of saying no.
+        """
 
     @abstractmethod
-    async def _create_pull(self, branch: str, base: str, title: str, text: str) -> Pull:
-        """Raises ``Rejected`` if one is open already."""
+    async def _create_pull(self, branch: str, base: str, title: str, text: str) -> ForgePull:
+        """Create a pull request. Raise ``RequestRejected`` if one is already open for these branches."""
 
-    def _updated_ms(self, item: Document) -> int:
-        """The ``updated_ms`` of an item that was just read. It is never later than the forge's time less ``LAG_MS``,
-        so no change before it is still to come."""
+    def _compute_updated_ms(self, item: LenientJson) -> int:
+        """Return the ``updated_ms`` of an item that was just read.
+
+        It is never later than the forge's time minus ``LAG_MS``, so no earlier change can still appear.
+        """
         stamped = item["updated_at"].time_ms
         passed = max(self._http.now_ms - stamped, 0) - LAG_MS
         return stamped and stamped + min(passed - passed % self.HIDDEN_STEP_MS, self.HIDDEN_MS)
 
-    def _earliest_ms(self, since_ms: int) -> int:
-        """The earliest time that a forge may show for an item that was changed at ``since_ms`` or later."""
+    def _earliest_timestamp_ms(self, since_ms: int) -> int:
+        """Return the earliest timestamp that a forge may show for an item that was changed at ``since_ms`` or later."""
         return max(since_ms - self.HIDDEN_MS + 1, 1)
 
-    def _whole(self, item: Document, member: str) -> Document:
-        """An item that was asked for by itself, and must at least have this member."""
+    def _require_field(self, item: LenientJson, member: str) -> LenientJson:
+        """Return a single item from the forge, or raise ``ForgeError`` if it lacks the field ``member``."""
         if not item[member]:
             raise ForgeError(f"{self._http.name} has sent an answer without `{member}`. Check --forge-api.")
         return item
 
 
-def is_between(pull: Pull, branch: str, base: str) -> bool:
-    """Whether a request merges the repository's own ``branch`` into ``base``."""
+def is_pull_between(pull: ForgePull, branch: str, base: str) -> bool:
+    """Return whether a pull request merges the repository's own ``branch`` into ``base``."""
     return (pull.branch, pull.base) == (branch, base) and not pull.is_from_fork
 
 
-def newest_between(pulls: Iterable[Pull], branch: str, base: str) -> Pull | None:
-    """The open request between these branches, or else the newest."""
-    found = (pull for pull in pulls if is_between(pull, branch, base))
-    return max(found, key=lambda pull: (pull.state is PullState.OPEN, pull.number), default=None)
+def find_newest_pull(pulls: Iterable[ForgePull], branch: str, base: str) -> ForgePull | None:
+    """Return the open pull request from ``branch`` into ``base``, or else the newest one, or None."""
+    matching = (pull for pull in pulls if is_pull_between(pull, branch, base))
+    return max(matching, key=lambda pull: (pull.state is PullState.OPEN, pull.number), default=None)
 
 
-def conversation(events: Iterable[Event], comments: Iterable[Comment]) -> Conversation:
-    """Events and comments, oldest first."""
-    return Conversation(tuple(sorted(events, key=_time)), tuple(sorted(comments, key=_time)))
+def build_conversation(events: Iterable[ForgeEvent], comments: Iterable[ForgeComment]) -> ForgeConversation:
+    """Return a conversation with these events and comments, sorted oldest first."""
+    return ForgeConversation(tuple(sorted(events, key=_item_time)), tuple(sorted(comments, key=_item_time)))
 
 
-def reviews(verdicts: Iterable[Review], comments: Iterable[ReviewComment]) -> Reviews:
-    """Reviews and their comments, oldest first."""
-    return Reviews(tuple(sorted(verdicts, key=_time)), tuple(sorted(comments, key=_time)))
+def build_reviews(verdicts: Iterable[ForgeReview], comments: Iterable[ReviewComment]) -> ForgeReviews:
+    """Return these reviews and their comments, sorted oldest first."""
+    return ForgeReviews(tuple(sorted(verdicts, key=_item_time)), tuple(sorted(comments, key=_item_time)))
 
 
-def _time(item: Event | Comment | Review | ReviewComment) -> int:
+def _item_time(item: ForgeEvent | ForgeComment | ForgeReview | ReviewComment) -> int:
     return item.at_ms
 
 
-def number_in(item_id: str) -> int:
-    """The forge's own number in an id such as ``comment-41``."""
+def parse_item_number(item_id: str) -> int:
+    """Return the forge's own number from an id such as ``comment-41``."""
     return int(item_id.rpartition("-")[2])
 
 
 def is_same_second_or_later(time_ms: int, than_ms: int) -> bool:
-    """Whether something may have happened after ``than_ms``, as far as whole seconds tell. So may what has no time."""
+    """Return whether ``time_ms`` is in the same second as ``than_ms`` or later. A missing time (0) counts too."""
     return not time_ms or time_ms // 1000 >= than_ms // 1000

@@ -1,4 +1,4 @@
-"""From a repository's remote to a client of its forge: finds forge and token, and checks what the token may do."""
+"""Connects to the forge of a repository's remote: finds the forge and its token, and checks the token's rights."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from urllib.parse import urlsplit
 from cluster.agents.credentials import CREDENTIALS, GitLogin
 from cluster.agents.forges.address import parse_remote
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeAddress
-from cluster.agents.forges.policy.items import Repository
-from cluster.agents.forges.registry import FORGES, forge_of
-from cluster.agents.forges.ssh_aliases import find_forge_behind
-from cluster.agents.forges.tokens import NamedBy, NoToken, Token, Tokens
+from cluster.agents.forges.policy.items import ForgeRepository
+from cluster.agents.forges.registry import FORGES, create_forge_client
+from cluster.agents.forges.ssh_aliases import find_forge_behind_alias
+from cluster.agents.forges.tokens import ForgeToken, HostChosenBy, NoToken, TokenFinder
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.git.remote import GitRemoteUnavailable, NotPushed, RefUpdate
@@ -24,23 +24,23 @@ from swoosh.state import ForgeKind
 
 LABEL = "swoosh"
 GIT_SECONDS = 60.0
-_NO_QUESTIONS = {"GIT_ASKPASS": "", "SSH_ASKPASS": "", "GCM_INTERACTIVE": "never"}
+_NO_PROMPT_VARIABLES = {"GIT_ASKPASS": "", "SSH_ASKPASS": "", "GCM_INTERACTIVE": "never"}
 
 
 @dataclass(frozen=True, slots=True)
 class GitRemote:
-    """The remote ``name`` of the repository with this git folder."""
+    """The git remote ``name`` of the repository in ``git_folder``."""
 
     git_folder: Path
     name: str
 
     @property
     def branches(self) -> Branches:
-        """Its branches."""
+        """The branches of this remote."""
         return Branches(self.git_folder, self.name)
 
     async def url(self) -> str:
-        """Where git fetches from. It may contain a password.
+        """Return the URL from which git fetches. It may contain a password.
 
         Raises:
             GitError: there is no such remote.
@@ -49,17 +49,19 @@ class GitRemote:
 
 
 async def find_remote(git_folder: Path, shared: str, base: str) -> GitRemote:
-    """The remote at the forge: the one that machines share, else that of the base branch, else origin or the only one.
+    """Return the remote that is at the forge.
+
+    That is the ``shared`` remote if there is one. Otherwise it is the base branch's remote, origin, or the only remote.
 
     Raises:
-        GitError: there is none.
+        GitError: there is no such remote.
     """
     git = Git(git_folder)
     remotes = (await git("remote")).split()
     upstream = await git("config", "--default", "", "--get", f"branch.{base}.remote") if base else ""
     candidates = [shared] if shared else [upstream, "origin", *(remotes if len(remotes) == 1 else ())]
-    if found := next((name for name in candidates if name in remotes), None):
-        return GitRemote(git_folder, found)
+    if chosen := next((name for name in candidates if name in remotes), None):
+        return GitRemote(git_folder, chosen)
     if remotes:
         raise GitError(
             f"name the remote that is at your forge: git config swoosh.remote NAME. There are {', '.join(remotes)}"
@@ -70,8 +72,11 @@ async def find_remote(git_folder: Path, shared: str, base: str) -> GitRemote:
 
 
 @dataclass(frozen=True, slots=True)
-class Connection:
-    """A client of the forge at ``address``. ``renew_token`` looks for the token again, also for git, and returns it."""
+class ForgeConnection:
+    """A client for the forge at ``address``, with the git remote that belongs to it.
+
+    ``renew_token`` looks up the token again, updates git's login with it, and returns it.
+    """
 
     remote: GitRemote
     address: ForgeAddress
@@ -81,90 +86,92 @@ class Connection:
 
     @property
     def forge_name(self) -> str:
-        """What messages call this kind of forge."""
+        """The name of this kind of forge in messages, such as "GitHub"."""
         return FORGES[self.address.kind].dialect.name
 
     @property
     def git_uses_token(self) -> bool:
-        """Whether git has no credentials of its own for the remote."""
+        """Whether git logs in with the forge's token, because it has no credentials of its own for the remote."""
         return self.remote.git_folder in CREDENTIALS.logins
 
 
-async def connect(
+async def connect_to_forge(
     remote: GitRemote,
     kind: ForgeKind | None,
     api: str | None,
-    tokens: Tokens,
-    named_by: NamedBy,
+    tokens: TokenFinder,
+    chosen_by: HostChosenBy,
     clock: Clock,
     *,
     for_git: bool = True,
-) -> Connection:
-    """Find the forge of a remote, and its token. The forge is asked only if the arguments leave its API open.
+) -> ForgeConnection:
+    """Find a remote's forge and its token, and return a connection.
 
-    With ``for_git``, this process fetches and pushes with the token from now on, if git has no credentials of its own.
+    A request goes to the forge only if the arguments do not determine its API. With ``for_git``, this process fetches
+    and pushes with the token from now on, unless git has its own credentials.
 
     Raises:
-        NoToken: there is none for this forge.
-        ValueError, GitError: the remote is at no forge.
+        NoToken: there is no token for this forge.
+        ValueError, GitError: the remote is not at a forge.
         ForgeUnusable: the forge had to be asked, and is down.
     """
     url = await remote.url()
-    address = await find_forge_behind(url, kind, api, remote.branches.git, clock)
+    address = await find_forge_behind_alias(url, kind, api, remote.branches.git, clock)
     scheme, host = _api_origin(address)
-    if scheme != "https" and named_by is NamedBy.PROJECT:
+    if scheme != "https" and chosen_by is HostChosenBy.PROJECT:
         raise NoToken(
             f"the project names {address.url}, and this helper sends no token over plain http unless you name the "
             "forge with --forge-api, or the project with --project"
         )
-    token = await tokens.find(address.kind, host, named_by)
-    found = parse_remote(url)
-    fits_git = for_git and found.is_web and found.origin == f"{scheme}://{host}"
+    token = await tokens.find(address.kind, host, chosen_by)
+    remote_url = parse_remote(url)
+    fits_git = for_git and remote_url.is_web and remote_url.origin == f"{scheme}://{host}"
 
-    async def use(current: Token) -> None:
-        """Git erases a stored password that the remote has refused, and may need the token from then on."""
+    async def update_git_login(current: ForgeToken) -> None:
+        """Give git the token if it needs one. It may start to, since it erases a password that was refused."""
         if fits_git and (remote.git_folder in CREDENTIALS.logins or not await _has_credentials(remote, url)):
             CREDENTIALS.logins[remote.git_folder] = GitLogin(url, FORGES[address.kind].git_user, current.value)
 
-    async def renewed() -> str:
+    async def renew_token() -> str:
         nonlocal token
         try:
-            token = await tokens.find(address.kind, host, named_by)
-        except NoToken:  # the forge says whether the last one still works
+            token = await tokens.find(address.kind, host, chosen_by)
+        except NoToken:  # the forge will show whether the last token still works
             return token.value
-        await use(token)
+        await update_git_login(token)
         return token.value
 
-    await use(token)
+    await update_git_login(token)
     if fits_git:
-        CREDENTIALS.renewals[remote.git_folder] = renewed
-    return Connection(remote, address, forge_of(address, renewed, clock), token.origin, renewed)
+        CREDENTIALS.renewals[remote.git_folder] = renew_token
+    return ForgeConnection(remote, address, create_forge_client(address, renew_token, clock), token.origin, renew_token)
 
 
-async def check_rights(connection: Connection) -> Repository:
-    """Make sure that the token may write to the repository and read its issues. Nothing is changed.
+async def check_rights(connection: ForgeConnection) -> ForgeRepository:
+    """Check that the token may write to the repository and read its issues, without changing anything.
 
     Raises:
-        ForgeError: it may not, or the forge does not answer.
+        ForgeError: the token lacks a right, or the forge does not respond.
     """
-    found = await connection.forge.repository()
-    if not found.may_push:
+    repository = await connection.forge.repository()
+    if not repository.may_push:
         raise Forbidden(
-            f"The token from {connection.token_origin} belongs to {found.user or 'an account'}, who may not write to "
-            f"{found.url}. Give that account write access, or use the token of another one."
+            f"The token from {connection.token_origin} belongs to {repository.user or 'an account'}, "
+            f"who may not write to {repository.url}. "
+            "Give that account write access, or use the token of another one."
         )
-    await connection.forge.open_pulls()
-    if found.has_issues:
-        await connection.forge.labelled_issues(LABEL)
-    return found
+    await connection.forge.list_open_pulls()
+    if repository.has_issues:
+        await connection.forge.list_labelled_issues(LABEL)
+    return repository
 
 
-async def check_push(connection: Connection, base: str, clock: Clock) -> None:
-    """Make sure that the remote has the base branch, and that git may push there. Nothing is pushed.
+async def check_push_access(connection: ForgeConnection, base: str, clock: Clock) -> None:
+    """Check that the remote has the base branch, and that git may push there, without pushing anything.
 
     Raises:
-        Away: the remote does not answer.
-        GitError: it refuses, or lacks the branch.
+        GitRemoteUnavailable: the remote does not respond.
+        GitError: the remote refuses the push, or lacks the branch.
     """
     name, branches = connection.remote.name, connection.remote.branches
     try:
@@ -174,18 +181,20 @@ async def check_push(connection: Connection, base: str, clock: Clock) -> None:
             await within(clock, GIT_SECONDS, pushing)
             return
     except (GitError, TimeoutError) as error:
-        said = one_line(str(error))
+        message = one_line(str(error))
         if not isinstance(error, NotPushed):
-            raise GitRemoteUnavailable(f"the remote {name} does not answer ({said}); try again when it does") from None
+            raise GitRemoteUnavailable(
+                f"the remote {name} does not answer ({message}); try again when it does"
+            ) from None
         whose = f"the token from {connection.token_origin}" if connection.git_uses_token else "its own credentials"
-        raise GitError(f"git may not push to {name} with {whose} ({said}); give them write access") from None
+        raise GitError(f"git may not push to {name} with {whose} ({message}); give them write access") from None
     raise GitError(
         f"{name} has no branch {base}, so no pull request can go there. Push it with `git push {name} {base}`, or name "
         "another with --base"
     )
 
 
-async def create_label(connection: Connection, repository: Repository) -> None:
+async def create_label(connection: ForgeConnection, repository: ForgeRepository) -> None:
     """Create the label that makes an issue a task, unless it exists or issues are turned off.
 
     Raises:
@@ -196,20 +205,20 @@ async def create_label(connection: Connection, repository: Repository) -> None:
 
 
 def _api_origin(address: ForgeAddress) -> tuple[str, str]:
-    """The scheme of the API, and the host whose token it gets."""
+    """Return the scheme of the forge's API, and the host whose token the API needs."""
     parts = urlsplit(address.api)
     return parts.scheme, FORGES[address.kind].host_of_api(parts.netloc.lower())
 
 
 async def _has_credentials(remote: GitRemote, url: str) -> bool:
-    """Whether git has a password for this address without asking anybody: in the address, or from a helper.
+    """Return whether git has a password for this URL without prompting: in the URL, or from a credential helper.
 
-    The helper of a Codespace answers with the variable GITHUB_TOKEN, and so with nothing once that is hidden.
+    The helper of a Codespace returns the variable GITHUB_TOKEN, and so an empty password once that is hidden.
     """
     if urlsplit(url).password:
         return True
     try:
-        answer = await remote.branches.git("credential", "fill", send=f"url={url}\n\n", **_NO_QUESTIONS)
+        output = await remote.branches.git("credential", "fill", send=f"url={url}\n\n", **_NO_PROMPT_VARIABLES)
     except GitError:
         return False
-    return "password=" not in answer.splitlines()
+    return "password=" not in output.splitlines()

@@ -1,6 +1,6 @@
-"""What SWOOSH must know about a kind of forge: its addresses and its tokens. webhooks.py reads its webhooks.
+"""Defines the description of a kind of forge: its addresses and its tokens. webhooks.py reads its webhooks.
 
-Each forge's file has a ``ForgeType`` beside its client. Other code asks that, and never which forge it has.
+Each forge's file has a ``ForgeType`` beside its client. Other code uses that, and never tests which forge it has.
 """
 
 from __future__ import annotations
@@ -11,33 +11,34 @@ from typing import ClassVar
 from urllib.parse import quote
 
 from cluster.agents.forges.base import ForgeClient
-from cluster.agents.forges.documents import Document
-from cluster.agents.forges.http import Dialect
+from cluster.agents.forges.documents import LenientJson
+from cluster.agents.forges.http import HttpDialect
 from swoosh.state import ForgeKind
 
-Run = Callable[..., Awaitable[str]]
-"""Runs the forge's ``program`` with these arguments. Returns what it prints, or nothing if it fails."""
+RunProgram = Callable[..., Awaitable[str]]
+"""A function that runs the forge's ``program`` with arguments, and returns its output, which is empty on failure."""
 
 
 class ForgeType(ABC):
-    """One kind of forge.
+    """Describes one kind of forge, such as GitHub: its hosts, its API's path, and where its tokens are.
 
     Attributes:
-        hosts: well-known hosts that run it, as patterns for ``fnmatch``.
-        host_aliases: other names of those.
-        public_host: its makers' service, which may get the token in a token file even if only a project names it.
+        hosts: well-known hosts that run this forge, as patterns for ``fnmatch``.
+        host_aliases: other names of those hosts.
+        public_host: the vendor's own service. It may get the token from a token file even if only a project names it.
         has_subgroups: whether a repository's path may have more than two parts.
-        probe_path: what is requested below the API, without a token, for ``recognizes``.
-        token_variables: where its token usually is. ``other_tokens`` are further variables to hide from agents.
-        host_variables: where users say for which host that token is.
-        git_user: the name with which git logs in with a token.
-        program: its command line client, if SWOOSH can use its login. It runs with ``program_variables``.
-        login_folders: where such clients keep their logins below ~/.config, or else where ``login_variables`` say.
+        probe_path: the path below the API that is requested, without a token, to recognize this forge.
+        token_variables: the variables that usually hold its token. ``other_tokens`` are more to hide from agents.
+        host_variables: the variables in which users name the host that the token is for.
+        git_user: the user name with which git logs in with a token.
+        program: its command line client, if SWOOSH can use that client's login. It runs with ``program_variables``.
+        login_folders: the folders below ~/.config in which such clients store their logins. ``login_variables`` may
+            name other folders.
     """
 
     kind: ClassVar[ForgeKind]
     client: ClassVar[type[ForgeClient]]
-    dialect: ClassVar[Dialect]
+    dialect: ClassVar[HttpDialect]
 
     api_path: ClassVar[str]
     hosts: ClassVar[tuple[str, ...]]
@@ -55,29 +56,32 @@ class ForgeType(ABC):
     login_folders: ClassVar[tuple[str, ...]]
     login_variables: ClassVar[tuple[str, ...]] = ()
 
-    def hosted_api(self, host: str) -> str | None:
-        """The API of one of the ``hosts``, if it is not at ``api_path``."""
+    def hosted_api_url(self, host: str) -> str | None:
+        """Return the API's URL for one of the well-known ``hosts``, or None if it is at ``api_path`` as usual."""
         return None
 
     def host_of_api(self, api_host: str) -> str:
-        """The host whose token an API gets. It reverses ``hosted_api``."""
+        """Return the host whose token is sent to the API at ``api_host``. This reverses ``hosted_api_url``."""
         return api_host
 
     def repository_path(self, path: str) -> str:
-        """Where the repository ``path``, such as ``team/atlas``, is in the API."""
+        """Return the path in the API for the repository ``path``, such as ``team/atlas``."""
         return f"/repos/{quote(path)}"
 
     @abstractmethod
-    def recognizes(self, headers: Mapping[str, str], body: Document) -> bool:
-        """Whether this forge has answered the probe. Even one that wants a token refuses in its own way."""
+    def matches_probe_response(self, headers: Mapping[str, str], body: LenientJson) -> bool:
+        """Return whether the response to the probe comes from this kind of forge.
 
-    def variables_for(self, host: str, named: str | None) -> tuple[tuple[str, ...], str | None]:
-        """The variables that may have a token for a host, and the host that they are meant for, if that is known.
+        Even a forge that requires a token can be recognized by the way in which it refuses.
+        """
 
-        ``named`` is the host in the ``host_variables``.
+    def select_token_variables(self, host: str, named: str | None) -> tuple[tuple[str, ...], str | None]:
+        """Return the variables that may hold a token for ``host``, and the host that they are meant for, if known.
+
+        ``named`` is the host that the user has set in one of the ``host_variables``.
         """
         return self.token_variables, named or self.public_host
 
-    async def login_token(self, host: str, run: Run) -> str | None:
-        """The token with which the ``program`` is logged in at a host."""
+    async def read_login_token(self, host: str, run: RunProgram) -> str | None:
+        """Return the token with which the forge's command line client is logged in at a host, if there is one."""
         return None

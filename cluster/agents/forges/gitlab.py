@@ -1,7 +1,7 @@
-"""GitLab: https://docs.gitlab.com/api/rest
+"""Implements the client for GitLab: https://docs.gitlab.com/api/rest
 
-What is done to an issue or a merge request is mostly recorded in system notes, which only GitLab can write. Their text
-is in English, whatever the language of the page.
+Most actions on an issue or a merge request are recorded in system notes, which only GitLab can write. Their text is in
+English, whatever the language of the page.
 """
 
 from __future__ import annotations
@@ -14,34 +14,34 @@ from urllib.parse import quote
 from cluster.agents.forges.base import (
     LABEL_COLOR,
     ForgeClient,
-    conversation,
+    build_conversation,
+    build_reviews,
+    find_newest_pull,
     is_same_second_or_later,
-    newest_between,
-    number_in,
-    reviews,
+    parse_item_number,
 )
-from cluster.agents.forges.documents import GHOST, Document
-from cluster.agents.forges.forge_type import ForgeType, Run
+from cluster.agents.forges.documents import GHOST, LenientJson
+from cluster.agents.forges.forge_type import ForgeType, RunProgram
 from cluster.agents.forges.gitlab_checks import GitLabChecks
-from cluster.agents.forges.http import Dialect, ForgeHttp, Query, Rejected
+from cluster.agents.forges.http import ForgeHttp, HttpDialect, Query, RequestRejected
 from cluster.agents.forges.interface import Forbidden, ForgeAddress, NotFound
-from cluster.agents.forges.policy.branch_rules import BranchRules, RulesForbidden, Unread
+from cluster.agents.forges.policy.branch_rules import BranchRules, RulesForbidden, UnreadableRules
 from cluster.agents.forges.policy.items import (
-    Comment,
-    Conversation,
-    Event,
-    EventKind,
     ForgeCheck,
-    Issue,
-    Pull,
+    ForgeComment,
+    ForgeConversation,
+    ForgeEvent,
+    ForgeEventKind,
+    ForgeIssue,
+    ForgePull,
+    ForgeRepository,
+    ForgeReview,
+    ForgeReviews,
     RangeStart,
-    Repository,
-    Review,
     ReviewComment,
     ReviewKind,
-    Reviews,
 )
-from cluster.agents.forges.policy.job_logs import failed_script
+from cluster.agents.forges.policy.job_logs import extract_failed_script
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind, PullState
 
@@ -49,10 +49,10 @@ _DEVELOPER = 30
 _ADDRESSES = ("http_url_to_repo", "web_url", "ssh_url_to_repo")
 _OLDEST_FIRST = {"order_by": "created_at", "sort": "asc"}
 _EVENTS = {
-    "add": EventKind.LABELLED,
-    "remove": EventKind.UNLABELLED,
-    "closed": EventKind.CLOSED,
-    "reopened": EventKind.REOPENED,
+    "add": ForgeEventKind.LABELLED,
+    "remove": ForgeEventKind.UNLABELLED,
+    "closed": ForgeEventKind.CLOSED,
+    "reopened": ForgeEventKind.REOPENED,
 }
 _PULL_STATES = {"merged": PullState.MERGED, "closed": PullState.CLOSED}
 _VERDICT_NOTES = {ReviewKind.APPROVED: "approved this merge request", ReviewKind.CHANGES_REQUESTED: "requested changes"}
@@ -63,11 +63,11 @@ _TRAIN_NOTE = re.compile(
     re.DOTALL,
 )
 _EDIT_NOTE = re.compile(r"changed (?:the )?(?:title|description)|marked the (?:checklist item|task)")
-"""An edit that also ticks a box gets only the note about the box."""
+"""Matches the system note for an edit. An edit that also ticks a checkbox gets only the note about the checkbox."""
 
 
-class GitLab(ForgeClient):
-    """A project at GitLab. See ``Forge``."""
+class GitLabClient(ForgeClient):
+    """A client for one project at GitLab. ``Forge`` describes the methods."""
 
     HIDDEN_MS = 60_000  # a comment updates the time of its issue or merge request at most once a minute
     HIDDEN_STEP_MS = 10_000
@@ -77,22 +77,22 @@ class GitLab(ForgeClient):
         super().__init__(address, http, clock)
         self._checks = GitLabChecks(address, http, clock)
 
-    async def repository(self) -> Repository:
-        found = self._whole(await self._http.get(""), "id")
+    async def repository(self) -> ForgeRepository:
+        item = self._require_field(await self._http.get(""), "id")
         user = (await self._http.get(self._http.api_url("/user"))).login
-        scopes = (await self._http.find(self._http.api_url("/personal_access_tokens/self")))["scopes"].strings
+        scopes = (await self._http.get_optional(self._http.api_url("/personal_access_tokens/self")))["scopes"].strings
         if "read_api" in scopes and "api" not in scopes:
             raise Forbidden(f"The token for {self._http.name} may only read. Give it the scope api.")
-        return Repository(
-            url=found["web_url"].text or self._address.url,
-            default_branch=found["default_branch"].text,
+        return ForgeRepository(
+            url=item["web_url"].text or self._address.url,
+            default_branch=item["default_branch"].text,
             user=user,
-            may_push=await self.has_rights(user) and not found["archived"],
-            has_issues=found["issues_access_level"].text != "disabled",
-            addresses=tuple(filter(None, (found[name].text for name in _ADDRESSES))),
+            may_push=await self.has_rights(user) and not item["archived"],
+            has_issues=item["issues_access_level"].text != "disabled",
+            addresses=tuple(filter(None, (item[name].text for name in _ADDRESSES))),
         )
 
-    async def _may_write(self, login: str) -> bool:
+    async def _read_write_access(self, login: str) -> bool:
         for user in (await self._http.get(self._http.api_url("/users"), username=login)).objects:
             if user.login.lower() == login.lower():
                 member = await self._http.get(f"/members/all/{user['id'].number}")
@@ -101,7 +101,10 @@ class GitLab(ForgeClient):
         return False
 
     async def branch_rules(self, branch: str) -> BranchRules:
-        """A push rule holds for all branches. Only the paid editions have one, and only maintainers see it."""
+        """Read the push rule, which applies to all branches.
+
+        Only paid editions have one, and only maintainers see it.
+        """
         try:
             return BranchRules(
                 requires_signatures=bool((await self._http.get("/push_rule"))["reject_unsigned_commits"])
@@ -110,99 +113,105 @@ class GitLab(ForgeClient):
             return BranchRules()
         except Forbidden:
             right = "the role Maintainer"
-            return BranchRules(forbidden=RulesForbidden.of(Unread.SIGNATURES, self._http.name, branch, right))
+            return BranchRules(
+                forbidden=RulesForbidden.create(UnreadableRules.SIGNATURES, self._http.name, branch, right)
+            )
 
     async def ensure_label(self, name: str, description: str) -> None:
-        if await self._labels_called(name):
+        if await self._find_label_spellings(name):
             return
         try:
             await self._http.write("POST", "/labels", name=name, description=description, color=f"#{LABEL_COLOR}")
-        except Rejected:
-            if not await self._labels_called(name):  # or else another helper was quicker
+        except RequestRejected:
+            if not await self._find_label_spellings(name):  # otherwise another helper has just created it
                 raise
 
-    async def _labels_called(self, name: str) -> list[str]:
-        """The spellings of a label in the project and its groups. GitLab tells upper from lower case."""
-        names = {each["name"].text for each in await self._http.items("/labels", {"search": name})}
+    async def _find_label_spellings(self, name: str) -> list[str]:
+        """Return the spellings of a label in the project and its groups. GitLab's labels are case-sensitive."""
+        names = {each["name"].text for each in await self._http.list_items("/labels", {"search": name})}
         return sorted(each for each in names if each.lower() == name.lower())
 
-    def _since(self, since_ms: int) -> Query:
-        after = datetime.fromtimestamp(self._earliest_ms(since_ms) / 1000, UTC).isoformat(timespec="milliseconds")
+    def _build_since_query(self, since_ms: int) -> Query:
+        after = datetime.fromtimestamp(self._earliest_timestamp_ms(since_ms) / 1000, UTC).isoformat(
+            timespec="milliseconds"
+        )
         return {"updated_after": after.replace("+00:00", "Z"), "order_by": "updated_at", "sort": "desc"}
 
-    async def _notes(self, item: str) -> list[tuple[Document, str | None]]:
-        """Each note, with the id of its thread if it is in one."""
+    async def _read_notes(self, item: str) -> list[tuple[LenientJson, str | None]]:
+        """Read the notes of an issue or a merge request, each with the id of its thread if it is in one."""
         return [
             (note, None if thread["individual_note"] else thread["id"].text)
-            for thread in await self._http.items(f"{item}/discussions")
+            for thread in await self._http.list_items(f"{item}/discussions")
             for note in thread["notes"].objects
         ]
 
-    async def _conversation(self, item: str, notes: list[tuple[Document, str | None]]) -> Conversation:
+    async def _read_conversation(self, item: str, notes: list[tuple[LenientJson, str | None]]) -> ForgeConversation:
         events = [
-            Event(
+            ForgeEvent(
                 id=f"{name}-{each['id'].number}",
                 kind=kind,
-                by=_person(each, "user"),
+                by=_parse_user(each, "user"),
                 at_ms=each["created_at"].time_ms,
                 label=each["label"]["name"].text.lower() or None,
             )
             for name in ("label", "state")
-            for each in await self._http.items(f"{item}/resource_{name}_events")
+            for each in await self._http.list_items(f"{item}/resource_{name}_events")
             if (kind := _EVENTS.get(each["action"].text or each["state"].text)) and (name == "state" or each["label"])
         ]
         comments = (
-            Comment(
+            ForgeComment(
                 id=f"comment-{each['id'].number}",
-                by=_person(each),
+                by=_parse_user(each),
                 at_ms=each["created_at"].time_ms,
                 text=each["body"].text,
                 thread=thread,
                 edited_ms=each["updated_at"].time_ms if thread else 0,
             )
             for each, thread in notes
-            if _is_comment(each) and not each["position"]
+            if _is_public_comment(each) and not each["position"]
         )
-        return conversation([*events, *filter(None, (_queue_event(each) for each, _ in notes))], comments)
+        return build_conversation(
+            [*events, *filter(None, (_parse_merge_train_event(each) for each, _ in notes))], comments
+        )
 
     # --- issues -------------------------------------------------------------------------------------------------------
 
-    async def labelled_issues(self, label: str) -> list[Issue]:
-        found = []
-        for name in await self._labels_called(label):
-            found += self._issues(await self._http.items("/issues", {"state": "opened", "labels": name}))
-        return list({each.number: each for each in found}.values())
+    async def list_labelled_issues(self, label: str) -> list[ForgeIssue]:
+        issues = []
+        for name in await self._find_label_spellings(label):
+            issues += self._parse_issues(await self._http.list_items("/issues", {"state": "opened", "labels": name}))
+        return list({each.number: each for each in issues}.values())
 
-    async def changed_issues(self, since_ms: int) -> list[Issue]:
-        return self._issues(await self._http.items("/issues", self._since(since_ms)))
+    async def list_changed_issues(self, since_ms: int) -> list[ForgeIssue]:
+        return self._parse_issues(await self._http.list_items("/issues", self._build_since_query(since_ms)))
 
-    async def issue(self, number: int) -> Issue:
-        found = self._whole(await self._http.get(f"/issues/{number}"), "iid")
-        if found["moved_to_id"]:
+    async def issue(self, number: int) -> ForgeIssue:
+        item = self._require_field(await self._http.get(f"/issues/{number}"), "iid")
+        if item["moved_to_id"]:
             raise NotFound(f"The issue #{number} at {self._http.name} was moved to another project.")
-        return self._issue(found)
+        return self._parse_issue(item)
 
-    def _issues(self, items: Iterable[Document]) -> list[Issue]:
-        return [self._issue(each) for each in items if each["iid"].number]
+    def _parse_issues(self, items: Iterable[LenientJson]) -> list[ForgeIssue]:
+        return [self._parse_issue(each) for each in items if each["iid"].number]
 
-    def _issue(self, item: Document) -> Issue:
-        return Issue(
+    def _parse_issue(self, item: LenientJson) -> ForgeIssue:
+        return ForgeIssue(
             number=item["iid"].number,
             url=item["web_url"].text,
             title=item["title"].text,
             text=item["description"].text,
-            author=_person(item),
+            author=_parse_user(item),
             labels=frozenset(map(str.lower, item["labels"].strings)),
             is_open=item["state"].text != "closed",
-            updated_ms=self._updated_ms(item),
+            updated_ms=self._compute_updated_ms(item),
         )
 
-    async def issue_conversation(self, number: int) -> Conversation:
-        notes = await self._http.items(f"/issues/{number}/notes", _OLDEST_FIRST)
-        return await self._conversation(f"/issues/{number}", [(each, None) for each in notes])
+    async def read_issue_conversation(self, number: int) -> ForgeConversation:
+        notes = await self._http.list_items(f"/issues/{number}/notes", _OLDEST_FIRST)
+        return await self._read_conversation(f"/issues/{number}", [(each, None) for each in notes])
 
-    async def may_be_edited_since(self, issue: Issue, at_ms: int) -> bool:
-        notes = await self._http.items(f"/issues/{issue.number}/notes", _OLDEST_FIRST)
+    async def may_be_edited_since(self, issue: ForgeIssue, at_ms: int) -> bool:
+        notes = await self._http.list_items(f"/issues/{issue.number}/notes", _OLDEST_FIRST)
         edits = (each for each in notes if each["system"] and _EDIT_NOTE.search(each["body"].text))
         return any(is_same_second_or_later(each["created_at"].time_ms, at_ms) for each in edits)
 
@@ -210,34 +219,38 @@ class GitLab(ForgeClient):
         await self._http.write("POST", f"/issues/{number}/notes", body=text)
 
     async def edit_issue_comment(self, number: int, comment: str, text: str) -> None:
-        await self._http.write("PUT", f"/issues/{number}/notes/{number_in(comment)}", body=text)
+        await self._http.write("PUT", f"/issues/{number}/notes/{parse_item_number(comment)}", body=text)
 
     async def close_issue(self, number: int) -> None:
         await self._http.write("PUT", f"/issues/{number}", state_event="close")
 
     # --- merge requests -----------------------------------------------------------------------------------------------
 
-    async def open_pulls(self) -> list[Pull]:
-        return await self._pulls({"state": "opened"})
+    async def list_open_pulls(self) -> list[ForgePull]:
+        return await self._list_pulls({"state": "opened"})
 
-    async def changed_pulls(self, since_ms: int) -> list[Pull]:
-        return await self._pulls({"state": "all", **self._since(since_ms)})
+    async def list_changed_pulls(self, since_ms: int) -> list[ForgePull]:
+        return await self._list_pulls({"state": "all", **self._build_since_query(since_ms)})
 
-    async def pull(self, number: int) -> Pull:
-        return self._pull(self._whole(await self._http.get(f"/merge_requests/{number}"), "iid"))
+    async def pull(self, number: int) -> ForgePull:
+        return self._parse_pull(self._require_field(await self._http.get(f"/merge_requests/{number}"), "iid"))
 
-    async def find_pull(self, branch: str, base: str) -> Pull | None:
-        found = await self._pulls({"state": "all", "source_branch": branch, "target_branch": base})
-        return newest_between(found, branch, base)
+    async def find_pull(self, branch: str, base: str) -> ForgePull | None:
+        pulls = await self._list_pulls({"state": "all", "source_branch": branch, "target_branch": base})
+        return find_newest_pull(pulls, branch, base)
 
-    async def _pulls(self, query: Query) -> list[Pull]:
-        return [self._pull(each) for each in await self._http.items("/merge_requests", query) if each["iid"].number]
+    async def _list_pulls(self, query: Query) -> list[ForgePull]:
+        return [
+            self._parse_pull(each)
+            for each in await self._http.list_items("/merge_requests", query)
+            if each["iid"].number
+        ]
 
-    def _pull(self, item: Document) -> Pull:
+    def _parse_pull(self, item: LenientJson) -> ForgePull:
         state = _PULL_STATES.get(item["state"].text, PullState.OPEN)  # it is "locked" while it is being merged
         head = item["sha"].commit
         merged = item["merge_commit_sha"].commit or item["squash_commit_sha"].commit or head  # head: a fast-forward
-        return Pull(
+        return ForgePull(
             number=item["iid"].number,
             url=item["web_url"].text,
             state=state,
@@ -246,18 +259,18 @@ class GitLab(ForgeClient):
             head=head,
             title=item["title"].text,
             text=item["description"].text,
-            author=_person(item),
-            updated_ms=self._updated_ms(item),
+            author=_parse_user(item),
+            updated_ms=self._compute_updated_ms(item),
             merged=merged if state is PullState.MERGED else None,
             is_from_fork=item["source_project_id"].number != item["target_project_id"].number,
             is_draft=self._is_draft(item),
         )
 
-    async def _create_pull(self, branch: str, base: str, title: str, text: str) -> Pull:
+    async def _create_pull(self, branch: str, base: str, title: str, text: str) -> ForgePull:
         created = await self._http.write(
             "POST", "/merge_requests", source_branch=branch, target_branch=base, title=title, description=text
         )
-        return self._pull(self._whole(created, "iid"))
+        return self._parse_pull(self._require_field(created, "iid"))
 
     async def edit_pull(self, number: int, title: str, text: str) -> None:
         await self._http.write("PUT", f"/merge_requests/{number}", title=title, description=text)
@@ -271,60 +284,71 @@ class GitLab(ForgeClient):
     async def comment_on_pull(self, number: int, text: str) -> None:
         await self._http.write("POST", f"/merge_requests/{number}/notes", body=text)
 
-    async def pull_conversation(self, number: int) -> Conversation:
+    async def read_pull_conversation(self, number: int) -> ForgeConversation:
         item = f"/merge_requests/{number}"
-        return await self._conversation(item, await self._notes(item))
+        return await self._read_conversation(item, await self._read_notes(item))
 
-    async def reviews(self, number: int) -> Reviews:
-        """GitLab says who approves or requests changes now. The latest system note about that gives the id and time.
-        The summary of a review is an ordinary comment."""
+    async def reviews(self, number: int) -> ForgeReviews:
+        """Read the approvals and requests for changes of a merge request, and the comments on its lines.
+
+        GitLab lists only who approves or requests changes now. The latest system note about that gives the id and the
+        time. The summary of a review is an ordinary comment.
+        """
         item = f"/merge_requests/{number}"
-        every = await self._notes(item)
+        all_notes = await self._read_notes(item)
         approvers = (await self._http.get(f"{item}/approvals"))["approved_by"].objects
         objectors = [
-            each for each in await self._http.items(f"{item}/reviewers") if each["state"].text == "requested_changes"
+            each
+            for each in await self._http.list_items(f"{item}/reviewers")
+            if each["state"].text == "requested_changes"
         ]
-        notes = [note for note, _ in every if note["system"]]
-        verdicts = [_review(number, ReviewKind.APPROVED, each, notes) for each in approvers]
-        verdicts += (_review(number, ReviewKind.CHANGES_REQUESTED, each, notes) for each in objectors)
+        notes = [note for note, _ in all_notes if note["system"]]
+        verdicts = [_parse_review(number, ReviewKind.APPROVED, each, notes) for each in approvers]
+        verdicts += (_parse_review(number, ReviewKind.CHANGES_REQUESTED, each, notes) for each in objectors)
         approvals = [each for each in notes if each["body"].text == _VERDICT_NOTES[ReviewKind.APPROVED]]
-        lines = ((note, thread) for note, thread in every if _is_comment(note) and note["position"])
-        return reviews(verdicts, (_review_comment(note, thread, approvals) for note, thread in lines))
+        lines = ((note, thread) for note, thread in all_notes if _is_public_comment(note) and note["position"])
+        return build_reviews(verdicts, (_parse_review_comment(note, thread, approvals) for note, thread in lines))
 
     async def checks(self, commit: str) -> list[ForgeCheck]:
-        return await self._checks.of(commit)
+        return await self._checks.read_checks(commit)
 
-    async def check_log(self, check: ForgeCheck) -> str | None:
-        return failed_script(await self._http.log(f"/jobs/{number_in(check.id)}/trace") or "") or None
+    async def read_check_log(self, check: ForgeCheck) -> str | None:
+        return (
+            extract_failed_script(await self._http.download_log(f"/jobs/{parse_item_number(check.id)}/trace") or "")
+            or None
+        )
 
 
-def _person(item: Document, member: str = "author") -> str:
-    """Who has done something. GitLab gives what it has imported to the person who imported it."""
+def _parse_user(item: LenientJson, member: str = "author") -> str:
+    """Return the login of an item's user, or ``GHOST`` for an imported item, which GitLab credits to the importer."""
     return GHOST if item["imported"] else item[member].login
 
 
-def _is_comment(note: Document) -> bool:
-    """Whether a person wrote it for everybody. An agent might repeat an internal note in public."""
+def _is_public_comment(note: LenientJson) -> bool:
+    """Return whether a person wrote a note for everybody. An agent might repeat an internal note in public."""
     return bool(note["id"].number) and not (note["system"] or note["internal"] or note["confidential"])
 
 
-def _review(number: int, kind: ReviewKind, reviewer: Document, notes: list[Document]) -> Review:
+def _parse_review(number: int, kind: ReviewKind, reviewer: LenientJson, notes: list[LenientJson]) -> ForgeReview:
     user = reviewer["user"]
     own = (each for each in notes if each["author"].login == user.login and each["body"].text == _VERDICT_NOTES[kind])
     note = max(own, key=lambda each: each["id"].number, default=None)
     if note is None:
         at_ms = reviewer["approved_at"].time_ms or reviewer["created_at"].time_ms
-        return Review(f"{kind.name.lower()}-{number}-{user['id'].number}", kind, user.login, at_ms, "")
-    return Review(f"review-{note['id'].number}", kind, user.login, note["created_at"].time_ms, "")
+        return ForgeReview(f"{kind.name.lower()}-{number}-{user['id'].number}", kind, user.login, at_ms, "")
+    return ForgeReview(f"review-{note['id'].number}", kind, user.login, note["created_at"].time_ms, "")
 
 
-def _review_comment(note: Document, thread: str | None, approvals: list[Document]) -> ReviewComment:
-    """No note says which review it belongs to. The note of an approval follows the comments of its review."""
+def _parse_review_comment(note: LenientJson, thread: str | None, approvals: list[LenientJson]) -> ReviewComment:
+    """Parse a note on a line.
+
+    A note does not say which review it belongs to. It counts as optional if its author has approved afterwards.
+    """
     position, at_ms = note["position"], note["created_at"].time_ms
-    last, first = _line(position), _line(position["line_range"]["start"])
+    last, first = _parse_line(position), _parse_line(position["line_range"]["start"])
     return ReviewComment(
         id=f"comment-{note['id'].number}",
-        by=_person(note),
+        by=_parse_user(note),
         at_ms=at_ms,
         text=note["body"].text,
         file=position["new_path"].text or position["old_path"].text,
@@ -334,25 +358,29 @@ def _review_comment(note: Document, thread: str | None, approvals: list[Document
         start=first if first.line and first != last else None,
         thread=thread,
         edited_ms=note["updated_at"].time_ms,
-        is_optional=any(_person(each) == _person(note) and each["id"].number > note["id"].number for each in approvals),
+        is_optional=any(
+            _parse_user(each) == _parse_user(note) and each["id"].number > note["id"].number for each in approvals
+        ),
     )
 
 
-def _line(position: Document) -> RangeStart:
+def _parse_line(position: LenientJson) -> RangeStart:
     new_line, old_line = position["new_line"].number, position["old_line"].number
     return RangeStart(new_line or old_line, removed=bool(old_line and not new_line))
 
 
-def _queue_event(note: Document) -> Event | None:
-    """What a system note says about a merge train."""
-    found = _TRAIN_NOTE.match(note["body"].text) if note["system"] else None
-    if found is None:
+def _parse_merge_train_event(note: LenientJson) -> ForgeEvent | None:
+    """Return the event if a system note says that a merge request joined or left a merge train."""
+    match = _TRAIN_NOTE.match(note["body"].text) if note["system"] else None
+    if match is None:
         return None
-    kind = EventKind.QUEUED if found["added"] else EventKind.DEQUEUED
-    return Event(f"train-{note['id'].number}", kind, _person(note), note["created_at"].time_ms, reason=found["reason"])
+    kind = ForgeEventKind.QUEUED if match["added"] else ForgeEventKind.DEQUEUED
+    return ForgeEvent(
+        f"train-{note['id'].number}", kind, _parse_user(note), note["created_at"].time_ms, reason=match["reason"]
+    )
 
 
-def _authorization(token: str) -> dict[str, str]:
+def _authorization_headers(token: str) -> dict[str, str]:
     is_oauth = re.fullmatch("[0-9a-f]{64}", token)  # as after `glab auth login` in a browser
     return {"Authorization": f"Bearer {token}"} if is_oauth else {"PRIVATE-TOKEN": token}
 
@@ -360,11 +388,11 @@ def _authorization(token: str) -> dict[str, str]:
 class GitLabType(ForgeType):
     """Describes the addresses and tokens of GitLab. See ``ForgeType``."""
 
-    kind, client = ForgeKind.GITLAB, GitLab
-    dialect = Dialect(
+    kind, client = ForgeKind.GITLAB, GitLabClient
+    dialect = HttpDialect(
         name="GitLab",
         rights="the scope api and at least the role Developer",
-        authorization=_authorization,
+        authorization=_authorization_headers,
         page_size=("per_page", 100),
     )
     api_path, has_subgroups = "/api/v4", True
@@ -379,17 +407,19 @@ class GitLabType(ForgeType):
     def repository_path(self, path: str) -> str:
         return f"/projects/{quote(path, safe='')}"
 
-    def recognizes(self, headers: Mapping[str, str], body: Document) -> bool:
+    def matches_probe_response(self, headers: Mapping[str, str], body: LenientJson) -> bool:
         return body["message"].text == "401 Unauthorized" or bool(body["revision"])
 
-    async def login_token(self, host: str, run: Run) -> str | None:
-        """For a host that it does not know, glab prints its global token, which is meant for its default host.
+    async def read_login_token(self, host: str, run: RunProgram) -> str | None:
+        """Return the token with which glab is logged in at a host.
 
-        The token of a login in the browser ends after two hours, and glab renews it only when it calls the API.
+        For a host that it does not know, glab prints its global token, which is meant for its default host and so is
+        not used. The token of a login in the browser expires after two hours, and glab renews it only when it calls the
+        API.
         """
         if await run("config", "get", "is_oauth2", "--host", host) == "true":
             await run("auth", "status", "--hostname", host)
-        words = ("config", "get", "token", "--host")
-        token = await run(*words, host)
-        is_for_host = token and (host == self.public_host or token != await run(*words, "no-such-host.invalid"))
+        arguments = ("config", "get", "token", "--host")
+        token = await run(*arguments, host)
+        is_for_host = token and (host == self.public_host or token != await run(*arguments, "no-such-host.invalid"))
         return token if is_for_host else None

@@ -1,4 +1,4 @@
-"""What SWOOSH reads and writes at a forge. Each forge's file implements it."""
+"""Defines what SWOOSH reads and writes at a forge, and the errors. Each forge's file implements this interface."""
 
 from __future__ import annotations
 
@@ -7,18 +7,25 @@ from typing import Protocol
 from urllib.parse import urlsplit
 
 from cluster.agents.forges.policy.branch_rules import BranchRules
-from cluster.agents.forges.policy.items import Conversation, ForgeCheck, Issue, Pull, Repository, Reviews
+from cluster.agents.forges.policy.items import (
+    ForgeCheck,
+    ForgeConversation,
+    ForgeIssue,
+    ForgePull,
+    ForgeRepository,
+    ForgeReviews,
+)
 from swoosh.state import ForgeKind
 
 TITLE_CHARS_MAX = 255
 
 
 class ForgeError(OSError):
-    """A request to the forge has failed. The text says why, and what to do. Others may still succeed."""
+    """A request to the forge has failed, although others may still succeed. The message says why, and what to do."""
 
 
 class NotFound(ForgeError):
-    """The item does not exist, or no longer. A repository that is missing as a whole is a plain ``ForgeError``."""
+    """The requested item does not exist. If the whole repository is missing, a plain ``ForgeError`` is raised."""
 
 
 class Forbidden(ForgeError):
@@ -26,9 +33,9 @@ class Forbidden(ForgeError):
 
 
 class ForgeUnusable(ForgeError):
-    """No request will succeed for now: the forge is down or throttles, or it does not accept the token.
+    """No request can succeed for now, because the forge is down, throttles requests, or refuses the token.
 
-    A write that ends so may have taken effect. No request is sent for ``wait_seconds``.
+    A write that ends with this error may have taken effect. No request is sent for ``wait_seconds``.
     """
 
     def __init__(self, text: str, wait_seconds: float) -> None:
@@ -42,7 +49,11 @@ class TokenRefused(ForgeUnusable):
 
 @dataclass(frozen=True, slots=True)
 class ForgeAddress:
-    """The repository ``path``, such as ``team/atlas``, at a forge whose pages are below ``site``."""
+    """The location of a repository at a forge.
+
+    ``path`` names the repository, such as ``team/atlas``. ``site`` is the URL of the forge's pages, and ``api`` that of
+    its API.
+    """
 
     kind: ForgeKind
     api: str
@@ -56,41 +67,41 @@ class ForgeAddress:
 
     @property
     def origin(self) -> str:
-        """``site`` without its path."""
+        """The scheme and host of the forge's pages, without a path."""
         return f"{urlsplit(self.site).scheme}://{self.host}"
 
     @property
     def url(self) -> str:
-        """The repository's page."""
+        """The URL of the repository's web page."""
         return f"{self.site}/{self.path}"
 
 
 class Forge(Protocol):
-    """One repository at a forge.
+    """A client for one repository at a forge.
 
-    Every method may raise ``ForgeError``. Lists are whole, however many pages they have, and leave out items that
-    cannot be read. Reads are conditional where the forge supports that.
+    Every method may raise ``ForgeError``. Lists are complete, however many pages they have, but omit items that cannot
+    be read. Reads are conditional where the forge supports that.
 
-    To follow changes, pass the greatest ``updated_ms`` seen so far to ``changed_issues`` or ``changed_pulls``, and read
-    an item's conversation again whenever its ``updated_ms`` differs from the last one seen. An item at rest is not
-    listed for its own ``updated_ms``. A new check or an edited comment is no change of an item.
+    To poll for changes, pass the greatest ``updated_ms`` so far to ``list_changed_issues`` or ``list_changed_pulls``,
+    and read an item's conversation again whenever its ``updated_ms`` changes. An item that has stopped changing is not
+    listed again for its own ``updated_ms``. A new check or an edited comment does not count as a change of an item.
     """
 
     @property
     def kind(self) -> ForgeKind:
-        """Whose API it has."""
+        """The kind of forge, such as GitHub or GitLab."""
         ...
 
-    async def repository(self) -> Repository:
-        """The repository, and the token's rights in it."""
+    async def repository(self) -> ForgeRepository:
+        """Read the repository's details, and the token's rights in it."""
         ...
 
     async def has_rights(self, login: str) -> bool:
-        """Whether this person may write to the repository. The answer is remembered for some minutes."""
+        """Return whether this person may write to the repository. The result is cached for some minutes."""
         ...
 
     async def branch_rules(self, branch: str) -> BranchRules:
-        """What a pull request into this branch must satisfy. Rules that the token may not read raise no error."""
+        """Read the rules for merging a pull request into this branch. Rules hidden from the token raise no error."""
         ...
 
     async def ensure_label(self, name: str, description: str) -> None:
@@ -99,29 +110,31 @@ class Forge(Protocol):
 
     # --- issues -------------------------------------------------------------------------------------------------------
 
-    async def labelled_issues(self, label: str) -> list[Issue]:
-        """The open issues with this label."""
+    async def list_labelled_issues(self, label: str) -> list[ForgeIssue]:
+        """Return the open issues with this label."""
         ...
 
-    async def changed_issues(self, since_ms: int) -> list[Issue]:
-        """The issues, open or closed, that were changed or commented on at this time or later."""
+    async def list_changed_issues(self, since_ms: int) -> list[ForgeIssue]:
+        """Return the issues, open or closed, that were changed or commented on at this time or later."""
         ...
 
-    async def issue(self, number: int) -> Issue:
-        """One issue. One that was deleted or moved elsewhere is ``NotFound``."""
+    async def issue(self, number: int) -> ForgeIssue:
+        """Read one issue. Raise ``NotFound`` if it was deleted or moved to another repository."""
         ...
 
-    async def issue_conversation(self, number: int) -> Conversation:
-        """What was done to an issue and said about it."""
+    async def read_issue_conversation(self, number: int) -> ForgeConversation:
+        """Read the events and comments of an issue."""
         ...
 
-    async def may_be_edited_since(self, issue: Issue, at_ms: int) -> bool:
-        """Whether title or text were changed after this time, or in the same second. True if the forge cannot show
-        that they were not."""
+    async def may_be_edited_since(self, issue: ForgeIssue, at_ms: int) -> bool:
+        """Return whether the issue's title or text may have been edited after this time, or in the same second.
+
+        Return True if the forge cannot show that they were not.
+        """
         ...
 
     async def comment_on_issue(self, number: int, text: str) -> None:
-        """Add a comment."""
+        """Add a comment to an issue."""
         ...
 
     async def edit_issue_comment(self, number: int, comment: str, text: str) -> None:
@@ -134,35 +147,35 @@ class Forge(Protocol):
 
     # --- pull requests ------------------------------------------------------------------------------------------------
 
-    async def open_pulls(self) -> list[Pull]:
-        """The open pull requests."""
+    async def list_open_pulls(self) -> list[ForgePull]:
+        """Return the open pull requests."""
         ...
 
-    async def changed_pulls(self, since_ms: int) -> list[Pull]:
-        """The pull requests, in any state, that were changed, reviewed or commented on at this time or later."""
+    async def list_changed_pulls(self, since_ms: int) -> list[ForgePull]:
+        """Return the pull requests in any state that were changed, reviewed or commented on at this time or later."""
         ...
 
-    async def pull(self, number: int) -> Pull:
-        """One pull request."""
+    async def pull(self, number: int) -> ForgePull:
+        """Read one pull request."""
         ...
 
-    async def find_pull(self, branch: str, base: str) -> Pull | None:
-        """The newest request, in any state, to merge this repository's ``branch`` into ``base``."""
+    async def find_pull(self, branch: str, base: str) -> ForgePull | None:
+        """Return the newest pull request, in any state, from this repository's ``branch`` into ``base``."""
         ...
 
-    async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> Pull:
-        """Open a pull request. If one is open for these branches already, that is returned as it is."""
+    async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> ForgePull:
+        """Open a pull request. If one is already open for these branches, return that one unchanged."""
         ...
 
     async def set_draft(self, number: int, *, is_draft: bool) -> None:
-        """Make a pull request a draft, or ready for review, unless it is that already.
+        """Mark a pull request as a draft or as ready for review, unless it already is.
 
-        At GitLab and Gitea this changes the start of its title, as it does at a GitHub repository without drafts.
+        At GitLab and Gitea this changes the start of its title, as it does in a GitHub repository without drafts.
         """
         ...
 
     async def edit_pull(self, number: int, title: str, text: str) -> None:
-        """Replace title and description."""
+        """Replace the title and the description of a pull request."""
         ...
 
     async def close_pull(self, number: int) -> None:
@@ -170,22 +183,24 @@ class Forge(Protocol):
         ...
 
     async def comment_on_pull(self, number: int, text: str) -> None:
-        """Add a comment to the conversation."""
+        """Add a comment to the conversation of a pull request."""
         ...
 
-    async def pull_conversation(self, number: int) -> Conversation:
-        """What was done to a pull request and said about it, other than in reviews."""
+    async def read_pull_conversation(self, number: int) -> ForgeConversation:
+        """Read the events and comments of a pull request, except those in reviews."""
         ...
 
-    async def reviews(self, number: int) -> Reviews:
-        """The reviews of a pull request."""
+    async def reviews(self, number: int) -> ForgeReviews:
+        """Read the reviews of a pull request, and their comments on lines."""
         ...
 
     async def checks(self, commit: str) -> list[ForgeCheck]:
-        """The checks that the forge has for a commit."""
+        """Read the CI checks that the forge has for a commit."""
         ...
 
-    async def check_log(self, check: ForgeCheck) -> str | None:
-        """The part of a check's log that has its error, if the forge itself has the log. No address that a check names
-        is ever fetched."""
+    async def read_check_log(self, check: ForgeCheck) -> str | None:
+        """Return the part of a check's log that shows its error, if the forge itself has the log.
+
+        A URL that a check names is never fetched.
+        """
         ...

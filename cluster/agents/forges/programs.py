@@ -1,4 +1,4 @@
-"""Asks a program of the user for a setting, such as `gh` for its token. It gets no terminal, and little time."""
+"""Reads a setting from one of the user's programs, such as the token from `gh`, with no terminal and a time limit."""
 
 from __future__ import annotations
 
@@ -12,10 +12,14 @@ from cluster.runtime.clock import Clock, within
 PROGRAM_SECONDS = 20.0
 
 
-async def printed_by(words: Sequence[str], variables: Mapping[str, str], folder: Path, clock: Clock) -> str:
-    """What a command prints. Empty if it is missing, fails or hangs."""
+async def read_program_output(
+    arguments: Sequence[str], variables: Mapping[str, str], folder: Path, clock: Clock
+) -> str:
+    """Run a command, and return its output. Return an empty string if it is missing, fails or hangs."""
     with suppress(OSError):
-        async with ChildProcess(words, folder=folder, environment=variables, stdout=Stream.PIPE).running() as process:
-            printed, _ = await within(clock, PROGRAM_SECONDS, process.communicate())
-        return "" if process.returncode else printed.decode(errors="replace").strip()
+        async with ChildProcess(
+            arguments, folder=folder, environment=variables, stdout=Stream.PIPE
+        ).running() as process:
+            output, _ = await within(clock, PROGRAM_SECONDS, process.communicate())
+        return "" if process.returncode else output.decode(errors="replace").strip()
     return ""

@@ -1,6 +1,7 @@
 """Finds the forge behind a remote whose host is an alias in the user's SSH settings, such as ``github-work``.
 
-SSH itself is asked, since its settings have patterns, includes and conditions. It makes no connection for that.
+SSH itself resolves the alias, since its settings have patterns, includes and conditions. It makes no connection for
+that.
 """
 
 from __future__ import annotations
@@ -14,19 +15,21 @@ from urllib.parse import quote
 from cluster.agents.forges.address import parse_remote
 from cluster.agents.forges.interface import ForgeAddress, ForgeUnusable
 from cluster.agents.forges.probing import find_forge
-from cluster.agents.forges.programs import printed_by
+from cluster.agents.forges.programs import read_program_output
 from cluster.agents.git.command import Git
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind
 
 
-async def find_forge_behind(url: str, kind: ForgeKind | None, api: str | None, git: Git, clock: Clock) -> ForgeAddress:
-    """As ``find_forge``, for a remote of the repository in which ``git`` runs.
+async def find_forge_behind_alias(
+    url: str, kind: ForgeKind | None, api: str | None, git: Git, clock: Clock
+) -> ForgeAddress:
+    """Find the forge for a remote of the repository in which ``git`` runs, and resolve an SSH alias if necessary.
 
-    A host with dots may be the forge's real name, and its ``HostName`` only a gateway for SSH. So both are asked.
+    A host with dots may be the forge's real name, and its ``HostName`` only a gateway for SSH. So both are probed.
     """
     written = parse_remote(url)
-    host = None if written.is_web or written.known_kind else await _host_name(written.host, git, clock)
+    host = None if written.is_web or written.known_kind else await _resolve_ssh_host(written.host, git, clock)
     if host in (None, written.host):
         return await find_forge(url, kind, api)
     resolved = f"ssh://{f'[{host}]' if ':' in host else host}/{quote(written.path)}"
@@ -37,11 +40,13 @@ async def find_forge_behind(url: str, kind: ForgeKind | None, api: str | None, g
     return await find_forge(resolved)
 
 
-async def _host_name(alias: str, git: Git, clock: Clock) -> str | None:
-    """The host to which git connects for this one. None if git uses another program than OpenSSH, or that fails."""
+async def _resolve_ssh_host(alias: str, git: Git, clock: Clock) -> str | None:
+    """Return the host to which SSH connects for an alias. Return None if git does not use OpenSSH, or that fails."""
     command = os.environ.get("GIT_SSH_COMMAND") or await git("config", "--default", "", "--get", "core.sshCommand")
     command = command or shlex.quote(os.environ.get("GIT_SSH") or "ssh")
     if Path(command.split()[0].strip("'\"")).name != "ssh":
         return None
-    settings = await printed_by(("sh", "-c", f'{command} -G -- "$1"', "sh", alias), os.environ, git.folder, clock)
+    settings = await read_program_output(
+        ("sh", "-c", f'{command} -G -- "$1"', "sh", alias), os.environ, git.folder, clock
+    )
     return next((line.split()[1].lower() for line in settings.splitlines() if line.startswith("hostname ")), None)

@@ -1,6 +1,6 @@
 """Finds the token for a forge: in a file, in the usual variables, or from the login of its command line client.
 
-A token is only ever offered to a host that it is meant for. docs/forges.md has the table.
+A token is only ever sent to a host that it is meant for. docs/forges.md lists the rules.
 """
 
 from __future__ import annotations
@@ -16,116 +16,123 @@ from urllib.parse import urlsplit
 
 from cluster.agents.credentials import CREDENTIALS
 from cluster.agents.forges.forge_type import ForgeType
-from cluster.agents.forges.programs import printed_by
+from cluster.agents.forges.programs import read_program_output
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind
 
 
 class NoToken(ValueError):
-    """There is no token for this host. The text says where to put one."""
+    """There is no token for this host. The message says where to put one."""
 
 
-class NamedBy(Enum):
-    """Who has chosen the host. A token that does not say for which host it is goes only to one of the user's choice."""
+class HostChosenBy(Enum):
+    """Says who has chosen a forge's host. A token that names no host is sent only to a host that the user chose."""
 
     USER = auto()
     PROJECT = auto()
 
 
 @dataclass(frozen=True, slots=True)
-class Token:
-    """A token, and its ``origin`` in words for the user, such as the name of a variable."""
+class ForgeToken:
+    """A token for a forge, and a description of its ``origin`` for the user, such as the name of a variable."""
 
     value: str = field(repr=False)
     origin: str
 
 
-class Tokens:
-    """The tokens of this user. With a ``file``, no other place counts."""
+class TokenFinder:
+    """Finds the user's tokens for forges. If a token ``file`` is given, no other source is used."""
 
     def __init__(self, file: Path | None, clock: Clock) -> None:
         self._file, self._clock = file, clock
-        self._in_file = ""
+        self._file_token = ""
         if file and file.is_file():
             CREDENTIALS.files.add(file.absolute())
 
-    async def find(self, kind: ForgeKind, host: str, named_by: NamedBy) -> Token:
-        """The token for a host as it is now, since a file or a login may have been renewed.
+    async def find(self, kind: ForgeKind, host: str, chosen_by: HostChosenBy) -> ForgeToken:
+        """Look up the current token for a host. It is read each time, since a file or login may have been renewed.
 
         Raises:
-            NoToken: there is none.
+            NoToken: there is no token for the host.
         """
         forge = FORGES[kind]
         if self._file is None:
-            token = next(_in_variables(forge, host, named_by), None) or await self._of_login(forge, host)
-        elif named_by is NamedBy.USER or host == forge.public_host:
+            token = next(_find_tokens_in_variables(forge, host, chosen_by), None) or await self._read_login_token(
+                forge, host
+            )
+        elif chosen_by is HostChosenBy.USER or host == forge.public_host:
             token = self.read_file()
         else:
             token = None
         if token is None:
-            raise NoToken(_advice(forge, host, named_by))
+            raise NoToken(_missing_token_message(forge, host, chosen_by))
         if not (token.value.isascii() and token.value.isprintable()) or " " in token.value:
             raise NoToken(f"{token.origin} has more than a token; put only the token there, on one line")
         CREDENTIALS.add(token.value)
         return token
 
-    def read_file(self) -> Token:
-        """The token in the file. A pipe can be read only once, so the last one stays while there is no other.
+    def read_file(self) -> ForgeToken:
+        """Read the token from the file. Keep the last token if there is no new one, since a pipe can be read once.
 
         Raises:
-            NoToken: it has never had one.
+            NoToken: the file has never had a token.
         """
         assert self._file is not None
-        why = "is empty"
+        problem = "is empty"
         try:
-            if self._file.is_file() or not self._in_file:
-                self._in_file = self._file.read_text(encoding="utf-8-sig", errors="replace").strip() or self._in_file
+            if self._file.is_file() or not self._file_token:
+                self._file_token = (
+                    self._file.read_text(encoding="utf-8-sig", errors="replace").strip() or self._file_token
+                )
         except OSError as error:
-            why = f"cannot be read ({error.strerror})"
-        if not self._in_file:
+            problem = f"cannot be read ({error.strerror})"
+        if not self._file_token:
             raise NoToken(
-                f"the token file {self._file} {why}; put the token there, or name another with --forge-token-file"
+                f"the token file {self._file} {problem}; put the token there, or name another with --forge-token-file"
             )
-        return Token(self._in_file, str(self._file))
+        return ForgeToken(self._file_token, str(self._file))
 
-    async def _of_login(self, forge: ForgeType, host: str) -> Token | None:
-        value = await forge.login_token(host, partial(self._printed, forge))
-        return Token(value, f"the login of {forge.program}") if value else None
+    async def _read_login_token(self, forge: ForgeType, host: str) -> ForgeToken | None:
+        value = await forge.read_login_token(host, partial(self._run_forge_program, forge))
+        return ForgeToken(value, f"the login of {forge.program}") if value else None
 
-    async def _printed(self, forge: ForgeType, *arguments: str) -> str:
-        """See ``Run``. The program gets no token variable, which it would print for any host."""
+    async def _run_forge_program(self, forge: ForgeType, *arguments: str) -> str:
+        """Run the forge's command line client, and return its output, or an empty string if that fails.
+
+        The client gets no token variable, because it would print that token for any host.
+        """
         if forge.program is None or shutil.which(forge.program) is None:
             return ""
-        words = (forge.program, *arguments)
+        command = (forge.program, *arguments)
         variables = {name: value for name, value in os.environ.items() if name not in (*TOKEN_VARIABLES, "OAUTH_TOKEN")}
         variables |= forge.program_variables
-        return await printed_by(words, variables, Path("/"), self._clock)
+        return await read_program_output(command, variables, Path("/"), self._clock)
 
 
 def guard_tokens() -> None:
-    """From now on, keep the tokens of all forges from the programs that this process starts."""
+    """From now on, hide the tokens of all forges from the programs that this process starts."""
     CREDENTIALS.guard(TOKEN_VARIABLES)
 
 
-def _in_variables(forge: ForgeType, host: str, named_by: NamedBy) -> Iterator[Token]:
-    """The tokens in variables that are meant for this host."""
-    names, meant_for = forge.variables_for(host, _host_in(*forge.host_variables))
-    if meant_for == host or (meant_for is None and named_by is NamedBy.USER):
+def _find_tokens_in_variables(forge: ForgeType, host: str, chosen_by: HostChosenBy) -> Iterator[ForgeToken]:
+    """Yield the tokens in environment variables that are meant for this host."""
+    names, meant_for = forge.select_token_variables(host, _read_host_variable(*forge.host_variables))
+    if meant_for == host or (meant_for is None and chosen_by is HostChosenBy.USER):
         for name in names:
             if value := (CREDENTIALS.variables.get(name) or os.environ.get(name, "")).strip():
-                yield Token(value, name)
+                yield ForgeToken(value, name)
 
 
-def _host_in(*variables: str) -> str | None:
-    """The host that the first of these variables names, by itself or in a URL."""
+def _read_host_variable(*variables: str) -> str | None:
+    """Return the host from the first of these variables that is set. Its value may be a host or a URL."""
     value = next(filter(None, map(os.environ.get, variables)), "").strip().lower()
     return (urlsplit(value if "://" in value else f"//{value}").netloc or value) or None
 
 
-def _advice(forge: ForgeType, host: str, named_by: NamedBy) -> str:
-    names, meant_for = forge.variables_for(host, _host_in(*forge.host_variables))
-    if named_by is NamedBy.PROJECT and host != forge.public_host:
+def _missing_token_message(forge: ForgeType, host: str, chosen_by: HostChosenBy) -> str:
+    names, meant_for = forge.select_token_variables(host, _read_host_variable(*forge.host_variables))
+    if chosen_by is HostChosenBy.PROJECT and host != forge.public_host:
         return (
             f"this helper has no token that is meant for {host}, and sends none to a host that only a project names. "
             "Name your forge with --forge-api, or the projects that you trust with --project"

@@ -1,6 +1,6 @@
-"""Sends one HTTP request to a forge, through the proxy and with the authorities that the environment names.
+"""Sends one HTTP request to a forge, with the proxy and the certificate authorities that the environment names.
 
-It follows no redirect, keeps no cookie and reads no ``.netrc``, so credentials go only where its caller sends them.
+It follows no redirect, stores no cookie and reads no ``.netrc``, so credentials go only where its caller sends them.
 Requests are rare, so each has its own connection, and there is nothing to close.
 """
 
@@ -16,15 +16,15 @@ from urllib.parse import urlsplit
 
 from swoosh.client.transport import Reply, heard, resolver
 
-SECONDS, CONNECT_SECONDS = 30.0, 10.0
+REQUEST_SECONDS, CONNECT_SECONDS = 30.0, 10.0
 REPLY_BYTES_MAX = 32 << 20
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")
 _CHECK_NETWORK = "Check the network and the forge's status; if you need a proxy, set HTTPS_PROXY."
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
-    """One request. With ``tail_bytes``, the answer may have any size, and only so much of its end is kept."""
+class ForgeRequest:
+    """One HTTP request to a forge. With ``tail_bytes``, the response may have any size, and only its end is kept."""
 
     method: str
     url: str
@@ -33,51 +33,56 @@ class Request:
     tail_bytes: int | None = None
 
 
-class NoAnswer(Exception):
-    """No whole answer came, so a write may or may not have taken effect. The text continues a sentence that begins with
-    the forge's name, and says what to do."""
+class NoResponse(Exception):
+    """No complete response arrived, so a write may or may not have taken effect.
+
+    The message continues a sentence that begins with the forge's name, and says what to do.
+    """
 
 
-Send = Callable[[Request], Awaitable[Reply]]
-"""Returns the answer, whatever its status, or raises ``NoAnswer``."""
+SendRequest = Callable[[ForgeRequest], Awaitable[Reply]]
+"""A function that sends a request and returns the response, whatever its status, or raises ``NoResponse``."""
 
 
-async def send(request: Request) -> Reply:
-    """As ``Send``, over the network."""
+async def send(request: ForgeRequest) -> Reply:
+    """Send a request over the network, and return the response, whatever its status.
+
+    Raise ``NoResponse`` if no complete response arrives.
+    """
     import aiohttp
 
-    authorities = _authorities(os.environ.get("SSL_CERT_FILE")) if request.url.startswith("https:") else True
+    authorities = _make_ssl_context(os.environ.get("SSL_CERT_FILE")) if request.url.startswith("https:") else True
     try:
         async with (
             aiohttp.ClientSession(
                 connector=aiohttp.TCPConnector(ssl=authorities, resolver=resolver()),
                 cookie_jar=aiohttp.DummyCookieJar(),
-                timeout=aiohttp.ClientTimeout(total=SECONDS, sock_connect=CONNECT_SECONDS),
+                timeout=aiohttp.ClientTimeout(total=REQUEST_SECONDS, sock_connect=CONNECT_SECONDS),
             ) as session,
             session.request(
                 request.method,
                 request.url,
                 headers=request.headers,
                 data=request.body,
-                proxy=proxy_for(request.url),
+                proxy=find_proxy(request.url),
                 allow_redirects=False,
                 max_field_size=1 << 16,
-            ) as answer,
+            ) as response,
         ):
             body = bytearray()
-            async for chunk in answer.content.iter_any():
+            async for chunk in response.content.iter_any():
                 body += chunk
                 if request.tail_bytes is not None:
                     del body[: -request.tail_bytes]
                 elif len(body) > REPLY_BYTES_MAX:
-                    raise NoAnswer(f"has sent more than {REPLY_BYTES_MAX >> 20} MiB at once. Check --forge-api.")
-            return heard(answer, bytes(body))
+                    raise NoResponse(f"has sent more than {REPLY_BYTES_MAX >> 20} MiB at once. Check --forge-api.")
+            return heard(response, bytes(body))
     except (aiohttp.ClientError, OSError, ValueError) as error:
-        raise NoAnswer(_explained(error)) from None
+        raise NoResponse(_explain_error(error)) from None
 
 
-def proxy_for(url: str) -> str | None:
-    """The proxy that HTTPS_PROXY, HTTP_PROXY and NO_PROXY name for this address. This machine needs none."""
+def find_proxy(url: str) -> str | None:
+    """Return the proxy for a URL according to HTTPS_PROXY, HTTP_PROXY and NO_PROXY. Loopback addresses get none."""
     parts = urlsplit(url)
     proxy = urllib.request.getproxies().get(parts.scheme)
     if not proxy or parts.hostname in _LOOPBACK or urllib.request.proxy_bypass(parts.netloc):
@@ -86,25 +91,25 @@ def proxy_for(url: str) -> str | None:
 
 
 @cache
-def _authorities(file: str | None) -> ssl.SSLContext:
-    """Trusts the machine's authorities, and those in ``file``."""
+def _make_ssl_context(file: str | None) -> ssl.SSLContext:
+    """Return a TLS context that trusts the machine's certificate authorities, and those in ``file``."""
     context = ssl.create_default_context()
     if file:
         try:
             context.load_verify_locations(file)
         except OSError:
-            raise NoAnswer(f"cannot be verified: {file} has no certificates. Correct SSL_CERT_FILE.") from None
+            raise NoResponse(f"cannot be verified: {file} has no certificates. Correct SSL_CERT_FILE.") from None
     return context
 
 
-def _explained(error: Exception) -> str:
-    """The text of ``NoAnswer``. The error's own text may quote a header or a proxy's password, and is not used."""
+def _explain_error(error: Exception) -> str:
+    """Return the message for ``NoResponse``. The error's own text is not used, since it may quote a password."""
     import aiohttp
 
     match error:
         case aiohttp.ClientConnectorCertificateError():
-            why = getattr(error.certificate_error, "verify_message", "it cannot be verified")
-            return f"has a certificate that is not trusted ({why}). Set SSL_CERT_FILE to the file of its authority."
+            reason = getattr(error.certificate_error, "verify_message", "it cannot be verified")
+            return f"has a certificate that is not trusted ({reason}). Set SSL_CERT_FILE to the file of its authority."
         case aiohttp.ClientSSLError():
             return "does not accept a TLS connection. If it serves plain HTTP, give that address with --forge-api."
         case aiohttp.ClientHttpProxyError():
@@ -116,7 +121,7 @@ def _explained(error: Exception) -> str:
         case aiohttp.ClientConnectorError() | aiohttp.ConnectionTimeoutError():
             return f"cannot be reached. {_CHECK_NETWORK}"
         case TimeoutError():
-            return f"has not answered within {SECONDS:g} seconds. Check the forge's status."
+            return f"has not answered within {REQUEST_SECONDS:g} seconds. Check the forge's status."
         case ValueError():
             return "cannot be reached: its address or the proxy's is not valid. Check --forge-api and HTTPS_PROXY."
         case _:

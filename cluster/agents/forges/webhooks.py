@@ -9,22 +9,23 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar, NamedTuple
 
-from cluster.agents.forges.documents import Document
+from cluster.agents.forges.documents import LenientJson
 from cluster.security.webhook_seals import HexSignature, Seal, SharedToken, StandardSignature, is_signing_token
 from swoosh.state import ForgeKind
 
 
 class IssueEvent(NamedTuple):
-    """What a webhook says has happened to an issue. A name is empty if the forge does not tell it.
+    """The content of a webhook about an issue. A name is empty if the forge does not send it.
 
     Attributes:
-        issue: the issue as it is now, with the members of the forge.
-        is_reopened: the event is that somebody opened it again.
+        issue: the issue as it is now, with the forge's own fields.
+        is_reopened: whether the event is that somebody reopened the issue.
         author: who wrote the issue.
         sender: who caused the event.
         is_member: whether the author certainly has rights in the repository.
-        put_on: the labels that somebody with rights has just put on the issue, or may have.
-        hides_label: labels have changed, and the forge does not say which. ``put_on`` may then have old ones.
+        added_labels: the labels that somebody with rights has just added to the issue, or may have added.
+        hides_label: whether labels have changed and the forge does not say which. ``added_labels`` may then include old
+            ones.
     """
 
     issue: dict[str, Any]
@@ -35,7 +36,7 @@ class IssueEvent(NamedTuple):
     author: str
     sender: str
     is_member: bool
-    put_on: frozenset[str]
+    added_labels: frozenset[str]
     repository: dict[str, Any]
     hides_label: bool = False
 
@@ -44,10 +45,10 @@ class WebhookReader(ABC):
     """Reads the webhooks of one kind of forge.
 
     Attributes:
-        name: what messages call the forge.
+        name: the forge's name in messages.
         event_header: the header that names the event of a webhook.
         issue_events: the events that concern issues.
-        address_members: the members of a webhook's repository that have its addresses.
+        address_members: the fields of a webhook's repository that contain its addresses.
     """
 
     kind: ClassVar[ForgeKind]
@@ -57,56 +58,60 @@ class WebhookReader(ABC):
     address_members: ClassVar[tuple[str, ...]] = ("clone_url", "html_url", "ssh_url")
 
     @abstractmethod
-    def seal(self, secret: str, headers: Mapping[str, str]) -> Seal:
-        """What verifies a webhook with these headers."""
+    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> Seal:
+        """Return the verifier for the signature or token of a webhook with these headers."""
 
     @abstractmethod
-    def read_event(self, body: Document) -> IssueEvent:
+    def read_event(self, body: LenientJson) -> IssueEvent:
         """Read a webhook about an issue.
 
-        A label alone proves nothing: an issue template puts it on the issue of anybody. So this must find what shows
-        that a person has rights in the repository, and err towards strangers.
+        A label alone proves nothing, since an issue template adds it to anybody's issue. So this must look for proof
+        that a person has rights in the repository, and assume that they have none if in doubt.
         """
 
 
 class GitHubWebhooks(WebhookReader):
-    """Reads https://docs.github.com/en/webhooks/webhook-events-and-payloads#issues"""
+    """Reads GitHub's webhooks: https://docs.github.com/en/webhooks/webhook-events-and-payloads#issues"""
 
     kind, name = ForgeKind.GITHUB, "GitHub"
     event_header = "X-GitHub-Event"
 
-    def seal(self, secret: str, headers: Mapping[str, str]) -> Seal:
+    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> Seal:
         return HexSignature(secret, headers, "X-Hub-Signature-256", prefix="sha256=")
 
-    def read_event(self, body: Document) -> IssueEvent:
-        """GitHub says what the author is to the repository. It names somebody else as the sender of a `labeled` event
-        only if that person has rights."""
+    def read_event(self, body: LenientJson) -> IssueEvent:
+        """Read an issue event, in which GitHub states the author's association with the repository.
+
+        The sender of a `labeled` event differs from the author only if that sender has rights.
+        """
         event = _read_github_style_event(body)
-        is_put_on = body["action"].cleaned == "labeled" and "" != event.sender != event.author != ""
+        is_added = body["action"].cleaned == "labeled" and "" != event.sender != event.author != ""
         return event._replace(
             is_member=body["issue"]["author_association"].cleaned in ("OWNER", "MEMBER", "COLLABORATOR"),
-            put_on=_label_names([body["label"]], "name") if is_put_on else frozenset(),
+            added_labels=_label_names([body["label"]], "name") if is_added else frozenset(),
         )
 
 
 class GitLabWebhooks(WebhookReader):
-    """Reads https://docs.gitlab.com/user/project/integrations/webhook_events"""
+    """Reads GitLab's webhooks: https://docs.gitlab.com/user/project/integrations/webhook_events"""
 
     kind, name = ForgeKind.GITLAB, "GitLab"
     event_header, issue_events = "X-Gitlab-Event", ("Issue Hook", "Confidential Issue Hook")
     address_members = ("git_http_url", "web_url", "git_ssh_url")
 
-    def seal(self, secret: str, headers: Mapping[str, str]) -> Seal:
+    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> Seal:
         if is_signing_token(secret):
             return StandardSignature(secret, headers)
         return SharedToken(secret, headers, "X-Gitlab-Token")
 
-    def read_event(self, body: Document) -> IssueEvent:
-        """GitLab gives the author only as a number, and no rights. Guests may label their own issues while they create
-        them; later changes of labels need rights."""
+    def read_event(self, body: LenientJson) -> IssueEvent:
+        """Read an issue event, in which GitLab gives the author only as a number, and states no rights.
+
+        Guests may label their own issues while they create them, but later changes of labels need rights.
+        """
         issue, sender = body["object_attributes"], body["user"]
         name, action = sender["username"].cleaned, issue["action"].cleaned
-        changes = body["changes"]["labels"] if action == "update" else Document()
+        changes = body["changes"]["labels"] if action == "update" else LenientJson()
         current, previous = (_label_names(changes[which].objects, "title") for which in ("current", "previous"))
         is_own = sender["id"].cleaned == issue["author_id"].cleaned != ""
         return IssueEvent(
@@ -118,30 +123,32 @@ class GitLabWebhooks(WebhookReader):
             author=name if is_own else "",
             sender=name,
             is_member=is_own and bool(changes.members),
-            put_on=current - previous,
+            added_labels=current - previous,
             repository=body["project"].members,
         )
 
 
 class GiteaWebhooks(WebhookReader):
-    """Reads https://docs.gitea.com/usage/repository/webhooks"""
+    """Reads Gitea's webhooks: https://docs.gitea.com/usage/repository/webhooks"""
 
     kind, name = ForgeKind.GITEA, "Gitea"
     event_header = "X-Gitea-Event"
 
-    def seal(self, secret: str, headers: Mapping[str, str]) -> Seal:
+    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> Seal:
         return HexSignature(secret, headers, "X-Gitea-Signature")
 
-    def read_event(self, body: Document) -> IssueEvent:
-        """Gitea sends the rights of the author or of the sender with the repository, but does not say which label
-        changed. After its first event, only people with rights can change the labels of an issue."""
+    def read_event(self, body: LenientJson) -> IssueEvent:
+        """Read an issue event, in which Gitea states the rights of the author or sender, but not which label changed.
+
+        After an issue's first event, only people with rights can change its labels.
+        """
         event, action = _read_github_style_event(body), body["action"].cleaned
         labels = frozenset() if action == "label_cleared" else event.labels  # that event still lists the old ones
         hides_label = action in ("label_updated", "label_cleared")
         return event._replace(
             labels=labels,
             is_member=event.sender == event.author != "" and body["repository"]["permissions"]["push"].value is True,
-            put_on=labels if hides_label and "" != event.sender != event.author != "" else frozenset(),
+            added_labels=labels if hides_label and "" != event.sender != event.author != "" else frozenset(),
             hides_label=hides_label,
         )
 
@@ -152,8 +159,8 @@ WEBHOOK_READERS: Mapping[str, WebhookReader] = {
 """The reader for each value of ``ForgeKind``."""
 
 
-def _read_github_style_event(body: Document) -> IssueEvent:
-    """Read what GitHub and Gitea have in common, which is everything but rights."""
+def _read_github_style_event(body: LenientJson) -> IssueEvent:
+    """Read the fields of an issue event that GitHub and Gitea have in common, which is everything but rights."""
     issue, action = body["issue"], body["action"].cleaned
     author, sender = (each["login"].cleaned or each["username"].cleaned for each in (issue["user"], body["sender"]))
     return IssueEvent(
@@ -165,11 +172,11 @@ def _read_github_style_event(body: Document) -> IssueEvent:
         author=author,
         sender=sender,
         is_member=False,
-        put_on=frozenset(),
+        added_labels=frozenset(),
         repository=body["repository"].members,
     )
 
 
-def _label_names(labels: Iterable[Document], member: str) -> frozenset[str]:
-    """The names of a webhook's labels, in lower case."""
+def _label_names(labels: Iterable[LenientJson], member: str) -> frozenset[str]:
+    """Return the names of a webhook's labels, in lower case."""
     return frozenset(label[member].cleaned.lower() for label in labels) - {""}

@@ -18,8 +18,8 @@ from cluster.agents.actions.base import AtForge
 from cluster.agents.actions.relaying import relay_steering
 from cluster.agents.forges.comment_claims import CommentClaims
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable
-from cluster.agents.forges.policy.comments import person
-from cluster.agents.forges.policy.items import Comment
+from cluster.agents.forges.policy.comments import format_forge_user
+from cluster.agents.forges.policy.items import ForgeComment
 from cluster.agents.forges.policy.polling import SECONDS_MIN, WriteAllowance, poll_seconds
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.issues.policy import decision, status_comment
@@ -308,7 +308,7 @@ class IssueSync:
                 case EditTask(title, text, outside):
                     return await self._board.edit(name, title, text, outside=outside)
                 case Steer(action, events, by, text):
-                    who = person(self._forge.kind, by) if by else self._forge.kind.value
+                    who = format_forge_user(self._forge.kind, by) if by else self._forge.kind.value
                     assert task, "only an issue that is a task is steered"
                     return await relay_steering(self._board, AtForge(who, events, task), name, action, text)
                 case _:
@@ -365,7 +365,7 @@ class IssueSync:
                         await self._edit(issue.number, comment, text)
                     issue.shown, issue.next_edit_at = _shown(write, task), now + EDIT_SECONDS
 
-    async def _edit(self, number: int, comment: Comment, text: str) -> None:
+    async def _edit(self, number: int, comment: ForgeComment, text: str) -> None:
         """GitLab lets only its author edit a comment. That of a colleague's helper is then left to that helper."""
         try:
             await self._forge.edit_issue_comment(number, comment.id, text)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from cluster.agents.forges.interface import Forge, ForgeError, NotFound
-from cluster.agents.forges.policy.items import Event, Issue, Repository
+from cluster.agents.forges.policy.items import ForgeEvent, ForgeIssue, ForgeRepository
 from cluster.agents.issues.policy.issue_tasks import unmerged_pull
 from cluster.agents.issues.policy.issue_view import IssueView
 from cluster.network.received_text import clean
@@ -27,16 +27,16 @@ class IssueReader:
 
     def __init__(self, forge: Forge, clock: Clock, label: str) -> None:
         self._forge, self._clock, self._label = forge, clock, label
-        self._repository: Repository | None = None
+        self._repository: ForgeRepository | None = None
         self.places: list[str] = []
         """Host and path of each address of the repository, once ``repository`` has returned."""
         self._updated_ms: dict[int, int] = {}
         self._listed: set[int] = set()
-        self._known: dict[int, tuple[tuple[Event, ...], Issue]] = {}
+        self._known: dict[int, tuple[tuple[ForgeEvent, ...], ForgeIssue]] = {}
         """The events of each issue that was viewed, and the newest copy of the issue that was read after them."""
         self._since_ms, self._sweep_at, self._sweeps = 0, clock.monotonic(), 0
 
-    async def repository(self) -> Repository:
+    async def repository(self) -> ForgeRepository:
         """The repository, which is read once."""
         if self._repository is None:
             found = await self._forge.repository()
@@ -56,15 +56,15 @@ class IssueReader:
         """
         if self._clock.monotonic() >= self._sweep_at:
             return await self._sweep(unfinished)
-        found = await self._forge.changed_issues(self._since_ms)
+        found = await self._forge.list_changed_issues(self._since_ms)
         self._since_ms = max([self._since_ms, *(each.updated_ms for each in found)])
         return self._news(found)
 
     async def _sweep(self, unfinished: Sequence[int]) -> dict[int, bool]:
         """Also moves the start of the polls up, since some forges list pull requests among the changed issues."""
         since_ms = self._clock.wall_us() // 1000 - CLOCK_MARGIN_MS
-        recent = await self._forge.changed_issues(self._since_ms or since_ms)
-        labelled = await self._forge.labelled_issues(self._label)
+        recent = await self._forge.list_changed_issues(self._since_ms or since_ms)
+        labelled = await self._forge.list_labelled_issues(self._label)
         numbers = {each.number for each in labelled}
         unlabelled = sorted(set(unfinished) - numbers)
         first = self._sweeps * UNLABELLED_PER_SWEEP % max(len(unlabelled), 1)
@@ -76,7 +76,7 @@ class IssueReader:
         self._sweep_at = self._clock.monotonic() + SWEEP_SECONDS
         return news
 
-    def _news(self, found: Sequence[Issue]) -> dict[int, bool]:
+    def _news(self, found: Sequence[ForgeIssue]) -> dict[int, bool]:
         news = {}
         for issue in found:
             if issue.number in self._known:
@@ -93,7 +93,7 @@ class IssueReader:
         The order matters. A text that was read before the label's event could be one that the label never released.
         """
         try:
-            conversation = await self._forge.issue_conversation(number)
+            conversation = await self._forge.read_issue_conversation(number)
             events, issue = self._known.get(number, (None, None))
             if issue is None or events != conversation.events:
                 issue = await self._forge.issue(number)

@@ -49,7 +49,7 @@ async def forge_dry_run(repository: Path, base: str | None, options: ForgeOption
     home = await find_home(repository)
     base = base or records.last_base(home) or await project.default_base(home, None)
     connection, found = await ForgeUse(home, options, clock).check(base)
-    issues = await connection.forge.labelled_issues(LABEL) if found.has_issues else []
+    issues = await connection.forge.list_labelled_issues(LABEL) if found.has_issues else []
     lines = [f"Forge: {describe(connection, found)}.", f"Pull requests would go to {base or found.default_branch}."]
     if not issues:
         return [*lines, f"No open issue has the label {LABEL}."]

@@ -15,10 +15,10 @@ import msgspec
 
 from cluster.agents.forges import discovery
 from cluster.agents.forges.address import parse_remote
-from cluster.agents.forges.discovery import Connection, GitRemote
+from cluster.agents.forges.discovery import ForgeConnection, GitRemote
 from cluster.agents.forges.interface import Forge, ForgeUnusable, TokenRefused
-from cluster.agents.forges.policy.items import Repository
-from cluster.agents.forges.tokens import NamedBy, Tokens, guard_tokens
+from cluster.agents.forges.policy.items import ForgeRepository
+from cluster.agents.forges.tokens import HostChosenBy, TokenFinder, guard_tokens
 from cluster.agents.git.remote import GitRemoteUnavailable
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
@@ -61,11 +61,11 @@ class ForgeUse:
 
     def __init__(self, home: Home, options: ForgeOptions, clock: Clock) -> None:
         self.home, self.options, self._clock = home, options, clock
-        self.connection: Connection | None = None
+        self.connection: ForgeConnection | None = None
         self.why_not: Exception | None = None
         """Why the last attempt to connect has failed."""
         self._remembered = _load(home)
-        self._tokens: Tokens | None = None
+        self._tokens: TokenFinder | None = None
 
     @property
     def is_known(self) -> bool:
@@ -102,7 +102,7 @@ class ForgeUse:
         self.home = await share_branches(self.home, say, connection.remote.name)
         await self._remember(connection.remote, connection.address.kind)
 
-    async def check(self, base: str) -> tuple[Connection, Repository]:
+    async def check(self, base: str) -> tuple[ForgeConnection, ForgeRepository]:
         """Find forge and token, and check their rights. Nothing is changed, here or at the forge.
 
         Raises:
@@ -113,7 +113,7 @@ class ForgeUse:
             repository = await discovery.check_rights(connection)
         except TokenRefused as error:
             raise TokenRefused(f"{error} It came from {connection.token_origin}.", error.wait_seconds) from None
-        await discovery.check_push(connection, base, self._clock)
+        await discovery.check_push_access(connection, base, self._clock)
         return connection, repository
 
     async def resume(self) -> None:
@@ -145,15 +145,17 @@ class ForgeUse:
     async def _remote(self, base: str) -> GitRemote:
         return await discovery.find_remote(self.home.git_folder, self.home.remote, base)
 
-    async def _connect(self, remote: GitRemote, kind: ForgeKind | None) -> Connection:
+    async def _connect(self, remote: GitRemote, kind: ForgeKind | None) -> ForgeConnection:
         guard_tokens()
         if self._remembered and self._remembered.origin != parse_remote(await remote.url()).origin:
             self._remembered = None
         known, api = self._remembered, self.options.api
         if known and not api:
             kind, api = known.kind, known.api
-        self._tokens = self._tokens or Tokens(self._token_file(), self._clock)
-        self.connection = await discovery.connect(remote, kind, api, self._tokens, NamedBy.USER, self._clock)
+        self._tokens = self._tokens or TokenFinder(self._token_file(), self._clock)
+        self.connection = await discovery.connect_to_forge(
+            remote, kind, api, self._tokens, HostChosenBy.USER, self._clock
+        )
         self.why_not = None
         return self.connection
 
@@ -182,7 +184,7 @@ def is_of_forge_option(rule: Delivery | None) -> bool:
     return rule is not None and not rule.reopens
 
 
-def describe(connection: Connection, repository: Repository) -> str:
+def describe(connection: ForgeConnection, repository: ForgeRepository) -> str:
     """Which repository is used, as whom, and with which token."""
     user = f" as {repository.user}" if repository.user else ""
     git = ", which git uses too" if connection.git_uses_token else ""

@@ -13,7 +13,7 @@ import msgspec
 
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.startup.start import Rights
-from cluster.agents.receipts.registry import with_certificate
+from cluster.agents.receipts.registry import propose_with_certificate
 from cluster.agents.receipts.trust import OPERATOR
 from cluster.network.repositories import repository_of
 from swoosh import delegation
@@ -90,7 +90,7 @@ async def issue(client: Client, invitation: Invitation, valid_ms: int) -> None:
     inputs: dict[str, object] = {"principal": key, "name": invitation.name, "roles": _ROLES[invitation.rights]}
     inputs |= {"project": invitation.project, "valid_ms": valid_ms}
     step = partial(client.propose, "INVITATION_ISSUED", inputs=inputs, on_stale="resubmit")
-    outcome = await with_certificate(client, key, invitation.identity, step)
+    outcome = await propose_with_certificate(client, key, invitation.identity, step)
     if isinstance(outcome, Refused) and outcome.code == Code.NOT_AUTHORISED:
         raise ValueError("only an admin can invite; ask whoever runs the cluster, or give an admin's key with --key")
     if isinstance(outcome, Refused):

@@ -22,7 +22,7 @@ from cluster.agents.local.membership import admins_of, part_from_original, refus
 from cluster.agents.local.pinned_key import Shown, shown_at
 from cluster.agents.local.project import address_of
 from cluster.agents.policy.refusals import why_not
-from cluster.agents.receipts.registry import with_certificate
+from cluster.agents.receipts.registry import propose_with_certificate
 from cluster.network.repositories import place
 from cluster.runtime.clock import Clock
 from cluster.security.key_tokens import token_for
@@ -120,7 +120,9 @@ async def _accept(invitation: Invitation, key: Key, policy: Policy) -> None:
     ) as client:
         inputs, idem_key = {"principal": key.principal}, f"join:{key.principal[-64:]}"
         step = partial(client.propose, "INVITATION_ACCEPTED", inputs=inputs, idem_key=idem_key, on_stale="resubmit")
-        outcome = await with_certificate(client, key.principal, delegation.invited_by(invitation.identity), step)
+        outcome = await propose_with_certificate(
+            client, key.principal, delegation.invited_by(invitation.identity), step
+        )
         if isinstance(outcome, Accepted):
             return
         where = ", ".join(map(without_pin, invitation.endpoints))

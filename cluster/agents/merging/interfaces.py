@@ -12,7 +12,7 @@ from typing import NamedTuple, Protocol
 from cluster.agents.checks.result import CheckResult, OnStart
 from cluster.agents.policy.commits.model import Change, Commit, FileEdit, SigningSettings
 from cluster.agents.receipts.change_format import Sign
-from cluster.agents.receipts.format import Identity
+from cluster.agents.receipts.format import ReceiptIdentity
 from swoosh.state import TaskRules
 
 REMOTE_POLL_SECONDS = 60.0
@@ -78,7 +78,7 @@ class PullRequestCommits(Protocol):
         ...
 
     async def extend_receipt(
-        self, task: str, submission: str, change: Change, signer: tuple[Identity, ...], sign: Sign
+        self, task: str, submission: str, change: Change, signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
         """Store and share a signed statement that a submission's receipt also covers one more change.
 

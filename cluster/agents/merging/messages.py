@@ -11,16 +11,16 @@ from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.submissions.approvals import reviews_of
 from cluster.agents.policy.tasks.source_issue import ISSUE, own_issue
 from cluster.agents.policy.text import listed, one_line
-from cluster.agents.receipts.evidence import with_evidence
-from cluster.agents.receipts.format import BatchCheck, Identity, with_receipt
-from cluster.agents.receipts.registry import Registry
-from cluster.agents.receipts.text import command_line
+from cluster.agents.receipts.evidence import append_evidence
+from cluster.agents.receipts.format import BatchCheck, ReceiptIdentity, append_receipt
+from cluster.agents.receipts.registry import IdentityCache
+from cluster.agents.receipts.text import format_command
 from cluster.agents.receipts.writing import (
-    batch_check,
+    build_batch_check,
+    build_receipt,
+    build_receipt_evidence,
     certificate_chain,
-    evidence_of,
-    receipt_for,
-    uncertified,
+    list_uncertified_names,
 )
 from swoosh.client import Board
 from swoosh.state import BoardTask, Check, MergeWarning, TaskRules
@@ -48,7 +48,7 @@ class MergeMessageWriter:
 
     def __init__(self, board: Board, warnings: MergerWarnings) -> None:
         self._board, self._warnings = board, warnings
-        self._registry = Registry(board.client)
+        self._registry = IdentityCache(board.client)
         self.sign = board.client.sign_statement
         self._uncertified: set[str] = set()
 
@@ -56,7 +56,7 @@ class MergeMessageWriter:
         """Return the name that the registry had for a principal when the latest message was written."""
         return self._registry.name(principal)
 
-    async def read_signer_chain(self) -> tuple[Identity, ...]:
+    async def read_signer_chain(self) -> tuple[ReceiptIdentity, ...]:
         """Return the certificate chain of this merger's key. Raise ``Unavailable`` if no node responds."""
         await self._registry.refresh()
         return certificate_chain(self._board.client.principal, self._registry)
@@ -75,8 +75,8 @@ class MergeMessageWriter:
         if index == 0:
             await self._registry.refresh()
         (name, task, tree, rebased_commit), client = batch[index], self._board.client
-        checked = batch_check(check, rules, len(batch) + unsigned)
-        receipt = receipt_for(
+        checked = build_batch_check(check, rules, len(batch) + unsigned)
+        receipt = build_receipt(
             self._board.project,
             name,
             task,
@@ -86,7 +86,7 @@ class MergeMessageWriter:
             check=checked,
             position=index + 1,
         )
-        if new := [each for each in uncertified(receipt) if each not in self._uncertified]:
+        if new := [each for each in list_uncertified_names(receipt) if each not in self._uncertified]:
             self._uncertified.update(new)
             reason = f"no admin has certified the keys of {listed(new)}, so `swoosh audit` will not know them"
             advice = "For later merges, an admin fixes that with `swoosh identity certify`"
@@ -94,9 +94,9 @@ class MergeMessageWriter:
         text = f"{self._format_summary(name, task, rules)}\nChecked: {_format_checked_trailer(checked, index + 1)}"
         if rebased_commit:
             text += f"\nSubmission: {task.commit}"
-        text = with_evidence(text, evidence_of(task))
+        text = append_evidence(text, build_receipt_evidence(task))
         parents = list(dict.fromkeys([parent, batch[index].parent]))
-        return with_receipt(text, receipt, tree, parents, self.sign, submission=task.commit)
+        return append_receipt(text, receipt, tree, parents, self.sign, submission=task.commit)
 
     def _format_summary(self, name: str, task: BoardTask, rules: TaskRules) -> str:
         """Return the subject and the trailers of a merge commit.
@@ -126,4 +126,4 @@ def _format_checked_trailer(check: BatchCheck, position: int) -> str:
     """Return the value of the trailer ``Checked``."""
     if not check.command:
         return "no, the project has no check"
-    return command_line(check.command) + (f" (in a batch, {position} of {check.size})" if check.size > 1 else "")
+    return format_command(check.command) + (f" (in a batch, {position} of {check.size})" if check.size > 1 else "")

@@ -12,11 +12,11 @@ from cluster.agents.git.change_id import compute_fingerprints
 from cluster.agents.git.command import MERGER_NAME, Git, GitError, author_variables
 from cluster.agents.git.user_commits import SigningFailed, UserCommitWriter
 from cluster.agents.policy.commits.model import Change, SigningSettings
-from cluster.agents.receipts.change_format import Sign, signed_receipt
-from cluster.agents.receipts.format import Commit, Identity, parse_receipt
+from cluster.agents.receipts.change_format import Sign, sign_change_receipt
+from cluster.agents.receipts.format import RawCommit, ReceiptIdentity, parse_receipt
 from cluster.agents.receipts.history import read_commits
 from cluster.agents.receipts.store import ReceiptStore
-from cluster.agents.receipts.verify import verify
+from cluster.agents.receipts.verify import verify_merge
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate_hooks import HookRefused
 from cluster.agents.workspace.message_hooks import accepted_messages
@@ -102,23 +102,23 @@ class GitPullRequestCommits:
         await self._sign_and_store_receipt(commit, changes, parse_receipt(commit).receipt.identities, sign)
 
     async def extend_receipt(
-        self, task: str, submission: str, change: Change, signer: tuple[Identity, ...], sign: Sign
+        self, task: str, submission: str, change: Change, signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
         """Store and share a signed statement that a submission's receipt also covers one more change."""
         with suppress(GitError):
             await self._receipts.fetch(self._home.remote)
         for stored in await self._receipts.read():
-            merge = verify(stored.content.merge, {})[0] if stored.name.task == task else None
+            merge = verify_merge(stored.content.merge, {})[0] if stored.name.task == task else None
             if merge and merge.submission == submission:
                 await self._sign_and_store_receipt(stored.content.merge, [change], signer, sign)
                 return
 
     async def _sign_and_store_receipt(
-        self, merge: Commit, changes: Sequence[Change], signer: tuple[Identity, ...], sign: Sign
+        self, merge: RawCommit, changes: Sequence[Change], signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
         fingerprints = await compute_fingerprints(
             self._git, [(each.before, each.after) for each in changes if each.before]
         )
-        await self._receipts.add([signed_receipt(merge, fingerprints, signer, sign)])
+        await self._receipts.add([sign_change_receipt(merge, fingerprints, signer, sign)])
         with suppress(GitError):  # a remote may accept only branches; the next push includes this receipt
             await self._receipts.push(self._home.remote)

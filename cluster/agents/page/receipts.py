@@ -13,11 +13,11 @@ from cluster.agents.home import Home, read_trusted_keys
 from cluster.agents.page.context import PAGE
 from cluster.agents.page.responses import PageError, as_sentence, json_response, parameter
 from cluster.agents.policy.text import SHORT, one_line
-from cluster.agents.receipts.audit import Audit, Demands, audit
+from cluster.agents.receipts.audit import AuditRequirements, AuditResult, audit_history
 from cluster.agents.receipts.history import read_history
-from cluster.agents.receipts.text import merge_facts
+from cluster.agents.receipts.text import describe_merge
 from cluster.agents.receipts.trust import parse_trust
-from cluster.agents.receipts.verify import Merge
+from cluster.agents.receipts.verify import AuditedMerge
 
 routes = web.RouteTableDef()
 
@@ -68,18 +68,20 @@ async def get_receipt(request: web.Request) -> web.Response:
     status, summary = ReceiptStatus.VERIFIED, "The receipt is signed by trusted keys, and fits the merge commit."
     if faults:
         status, summary = ReceiptStatus.FAILED, "The receipt fails the audit."
-    facts = tuple(Fact(label.capitalize(), text) for label, text in merge_facts(merge).items()) if merge else ()
+    facts = tuple(Fact(label.capitalize(), text) for label, text in describe_merge(merge).items()) if merge else ()
     return json_response(ReceiptView(status, summary, commit, facts, faults, f"swoosh audit {revision}"))
 
 
-async def _audit_batch(home: Home, branches: Branches, commit: str, target: str) -> tuple[Audit, str]:
+async def _audit_batch(home: Home, branches: Branches, commit: str, target: str) -> tuple[AuditResult, str]:
     """Audit a merge and the rest of its batch, whose last commit has the checked tree. Also returns that range."""
     trust = parse_trust(await read_trusted_keys(home))
     has_parent = await branches.has_commit(f"{commit}~1")
 
-    async def until(end: str) -> tuple[Audit, str]:
+    async def until(end: str) -> tuple[AuditResult, str]:
         history = await read_history(home.top, [f"{commit}~1..{end}" if has_parent else end])
-        return audit(history, trust, Demands()), f"{commit[:SHORT]}~1..{end[:SHORT]}" if has_parent else end[:SHORT]
+        return audit_history(
+            history, trust, AuditRequirements()
+        ), f"{commit[:SHORT]}~1..{end[:SHORT]}" if has_parent else end[:SHORT]
 
     alone = await until(commit)
     merge = _merge_at(alone[0], commit)
@@ -90,5 +92,5 @@ async def _audit_batch(home: Home, branches: Branches, commit: str, target: str)
     return await until(rest[-1]) if rest else alone
 
 
-def _merge_at(found: Audit, commit: str) -> Merge | None:
+def _merge_at(found: AuditResult, commit: str) -> AuditedMerge | None:
     return next((each for each in found.merges if each.commit == commit), None)

@@ -10,13 +10,13 @@ from __future__ import annotations
 from contextlib import suppress
 
 from cluster.agents.forges.interface import Forbidden, Forge
-from cluster.agents.forges.policy.comments import marked
-from cluster.agents.forges.policy.items import Pull
+from cluster.agents.forges.policy.comments import add_marker
+from cluster.agents.forges.policy.items import ForgePull
 from cluster.agents.pull_requests.policy import description
 from swoosh.state import PullState
 
 
-async def is_from_stranger(forge: Forge, pull: Pull) -> bool:
+async def is_from_stranger(forge: Forge, pull: ForgePull) -> bool:
     """Whether somebody without rights has opened a request, and nobody with rights has merged it."""
     with suppress(Forbidden):  # a token for an earlier release needed no right to ask
         if pull.state != PullState.MERGED and not await forge.has_rights(pull.author):
@@ -24,9 +24,9 @@ async def is_from_stranger(forge: Forge, pull: Pull) -> bool:
     return False
 
 
-async def close_with_notice(forge: Forge, pull: Pull, notice: description.Notice) -> None:
+async def close_with_notice(forge: Forge, pull: ForgePull, notice: description.Notice) -> None:
     """Close a request that is not its task's, and say why if the token may comment."""
     if pull.state == PullState.OPEN:
         await forge.close_pull(pull.number)
         with suppress(Forbidden):
-            await forge.comment_on_pull(pull.number, marked(*notice))
+            await forge.comment_on_pull(pull.number, add_marker(*notice))

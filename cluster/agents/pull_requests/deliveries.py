@@ -13,8 +13,8 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeUnusable, NotFound
-from cluster.agents.forges.policy.comments import marked, marker_of
-from cluster.agents.forges.policy.items import Pull
+from cluster.agents.forges.policy.comments import add_marker, parse_marker
+from cluster.agents.forges.policy.items import ForgePull
 from cluster.agents.git.branches import kept_branch, rework_branch, task_branch
 from cluster.agents.git.remote import AccessRefused, ContentRefused
 from cluster.agents.interfaces import RepositoryError
@@ -213,7 +213,7 @@ class Deliveries:
                 return PassOutcome.CHANGED
         return await self._publish(job, trial, check, has_request=has_request)
 
-    async def _examine(self, job: _Job) -> Pull | PassOutcome | None:
+    async def _examine(self, job: _Job) -> ForgePull | PassOutcome | None:
         """Deal with a submission that needs no check, or cannot be delivered. Otherwise as ``_request``."""
         name, task = job.name, job.task
         if isinstance(pull := await self._request(job), PassOutcome) or task.is_delivered:
@@ -227,7 +227,7 @@ class Deliveries:
             return PassOutcome.CHANGED
         return pull
 
-    async def _request(self, job: _Job) -> Pull | PassOutcome | None:
+    async def _request(self, job: _Job) -> ForgePull | PassOutcome | None:
         """The open request for a task's submission. None if it needs a new one, and progress if it gets none now."""
         task = job.task
         if record := task.open_pull_request:
@@ -313,7 +313,7 @@ class Deliveries:
                 await self._repository.move(task.branch, "", task.commit)
         return progress
 
-    async def _push(self, job: _Job, trial: Trial, commit: str, pull: Pull | None) -> bool:
+    async def _push(self, job: _Job, trial: Trial, commit: str, pull: ForgePull | None) -> bool:
         """Move the task's branch, unless somebody else has. Work that it loses gets a branch of its own first."""
         name, repository, old = job.name, self._repository, trial.branch.tip or ""
         if commit == old:
@@ -330,7 +330,7 @@ class Deliveries:
         if pull and rewrite and rewrite.folded:
             with suppress(Forbidden):
                 notice = description.folded_notice(rewrite.folded, kept_branch(name, old))
-                await self._forge.comment_on_pull(pull.number, marked(*notice))
+                await self._forge.comment_on_pull(pull.number, add_marker(*notice))
         return True
 
     async def _update(self, job: _Job, number: int, part: str) -> bool:
@@ -353,14 +353,14 @@ class Deliveries:
         if is_recorded and not task.is_delivered:
             notice = description.update_notice(task)
             with suppress(Forbidden):  # a token for an earlier release needed no right to comment
-                comments = (await self._forge.pull_conversation(number)).comments
-                if not any([await self._forge.has_rights(x.by) for x in comments if marker_of(x) == notice.marker]):
+                comments = (await self._forge.read_pull_conversation(number)).comments
+                if not any([await self._forge.has_rights(x.by) for x in comments if parse_marker(x) == notice.marker]):
                     if not await self._pulls.claim_comment(job.name, task, notice.marker):
                         return False
-                    await self._forge.comment_on_pull(number, marked(*notice))
+                    await self._forge.comment_on_pull(number, add_marker(*notice))
         return True
 
-    async def _record(self, job: _Job, pull: Pull, record: Record) -> PassOutcome:
+    async def _record(self, job: _Job, pull: ForgePull, record: Record) -> PassOutcome:
         name, task = job.name, job.task
         if task.delay:
             await self._log.record_delay(name, task, None)

@@ -13,7 +13,7 @@ from typing import Generic, TypeVar
 
 from cluster.agents.forges.interface import Forge
 from cluster.agents.forges.policy.branch_rules import BranchRules
-from cluster.agents.forges.policy.items import CheckState, ForgeCheck, Pull
+from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, ForgePull
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.pull_requests.policy import checks as policy
 from cluster.agents.pull_requests.policy.checks import Below, Standing
@@ -68,7 +68,7 @@ class PullChecks:
         return await self._recent(self._rules, branch, seconds, self._forge.branch_rules)
 
     async def standing(
-        self, pull: Pull, checks: Sequence[ForgeCheck], dependencies: Sequence[str], *, fresh: bool
+        self, pull: ForgePull, checks: Sequence[ForgeCheck], dependencies: Sequence[str], *, fresh: bool
     ) -> Standing:
         """How a request with these checks stands. ``dependencies`` are the heads of the requests that it includes."""
         rules = await self.rules(pull.base, FRESH_SECONDS if fresh else RULES_SECONDS)
@@ -94,7 +94,7 @@ class PullChecks:
 
     def _seconds_for(self, commit: str, history: list[str], failures: Sequence[ForgeCheck]) -> float:
         known, names = self._checks.get(commit), {each.name for each in failures}
-        running = [each for each in (known.value if known else ()) if each.state is CheckState.PENDING]
+        running = [each for each in (known.value if known else ()) if each.state is ForgeCheckState.PENDING]
         now_ms = self._clock.wall_us() // 1000
         if commit != history[0]:
             return BASE_SECONDS if running else OLD_SECONDS

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
-from cluster.agents.forges.policy.items import Pull
+from cluster.agents.forges.policy.items import ForgePull
 from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
@@ -51,7 +51,7 @@ class PullMerges:
         self._repository, self._log, self._messages, self._warnings = repository, log, messages, warnings
         self._is_base = is_base
 
-    async def report(self, name: str, task: BoardTask, pull: Pull, base: Target, merged: str) -> None:
+    async def report(self, name: str, task: BoardTask, pull: ForgePull, base: Target, merged: str) -> None:
         """Tell the board what has become of a task whose request the forge has merged in the commit ``merged``."""
         record, is_shown = task.pull_request, await self._repository.contains(base.tip, merged)
         assert record, "it is followed"
@@ -105,7 +105,7 @@ class PullMerges:
             for each in await self._repository.read_commits(list(dict.fromkeys(filter(None, commits)))):
                 await self._repository.delete_merged_branches([name], each.id)
 
-    async def _arrival(self, name: str, task: BoardTask, pull: Pull, base: Target, merged: str | None) -> Arrival:
+    async def _arrival(self, name: str, task: BoardTask, pull: ForgePull, base: Target, merged: str | None) -> Arrival:
         """What the base branch has of the recorded work. ``merged`` is the forge's commit, if that branch has it."""
         repository, work, after = self._repository, delivered_work(name, task), merged or base.tip
         if not await repository.fetch_if_missing(
@@ -125,7 +125,7 @@ class PullMerges:
             await self._sign_new_context(name, task, change, merged, base)
         return found
 
-    async def _has_additions(self, head: str, pull: Pull) -> bool:
+    async def _has_additions(self, head: str, pull: ForgePull) -> bool:
         repository = self._repository
         if not pull.head or pull.head == head or not await repository.fetch_if_missing(pull.head, pull.branch):
             return False
@@ -147,7 +147,9 @@ class PullMerges:
             await repository.pull_commits.extend_receipt(name, task.pull_request.commit, commit.change, signer, sign)
 
 
-async def unrecorded_delivery(repository: MergeRepository, name: str, task: BoardTask, pull: Pull) -> Record | None:
+async def unrecorded_delivery(
+    repository: MergeRepository, name: str, task: BoardTask, pull: ForgePull
+) -> Record | None:
     """What to record if a request has the task's submission, although the log does not say so.
 
     A helper may have died after its push. An earlier release has pushed the submission itself.

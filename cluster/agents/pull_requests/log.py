@@ -9,7 +9,7 @@ from cluster.agents.actions.base import AtForge
 from cluster.agents.actions.relaying import relay, relay_steering
 from cluster.agents.actions.verdicts import Reject
 from cluster.agents.forges.comment_claims import CommentClaims
-from cluster.agents.forges.policy.comments import person
+from cluster.agents.forges.policy.comments import format_forge_user
 from cluster.agents.merging.log import RACE_GUARDS, NotRecorded, RecordOutcome
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.agents.pull_requests.policy.decision import Decline, Record, Reopen, RequestChanges, Steer
@@ -69,13 +69,15 @@ class PullLog:
                 )
             case RequestChanges(by, said):
                 send = partial(
-                    self._request_changes, name, AtForge(person(forge, by), said.events, task), said.comments
+                    self._request_changes, name, AtForge(format_forge_user(forge, by), said.events, task), said.comments
                 )
             case Decline(said):
                 assert task.pull_request, "only a recorded request is followed"
                 send = partial(board.declined, name, task.pull_request.number, events=said.events)
             case Steer(action, by, said):
-                send = partial(relay_steering, board, AtForge(person(forge, by), said.events, task), name, action)
+                send = partial(
+                    relay_steering, board, AtForge(format_forge_user(forge, by), said.events, task), name, action
+                )
         return was_accepted(await propose_with_text(send, step.said.text))
 
     async def claim_comment(self, name: str, task: BoardTask, marker: str) -> bool:

@@ -9,7 +9,7 @@ from typing import TypeVar
 from cluster.agents.credentials import CREDENTIALS
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable, NotFound
 from cluster.agents.forges.policy.branch_rules import RulesForbidden
-from cluster.agents.forges.policy.items import Conversation, ForgeCheck, Pull, Reviews
+from cluster.agents.forges.policy.items import ForgeCheck, ForgeConversation, ForgePull, ForgeReviews
 from cluster.agents.git.branches import task_branch
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.policy.scrubbing import Scrubber
@@ -62,7 +62,7 @@ class PullReader:
     ) -> None:
         self._forge, self._repository, self._clock, self._lacks_right = forge, repository, clock, lacks_right
         self._started_ms = clock.wall_us() // 1000
-        self._pulls: dict[int, Pull] = {}
+        self._pulls: dict[int, ForgePull] = {}
         self._bases: dict[int, str] = {}
         """For each open request that goes to a task's branch, whoever has opened it: that branch."""
         self._known: dict[int, _Known] = {}
@@ -74,7 +74,7 @@ class PullReader:
         self._checks = PullChecks(forge, repository, clock, lambda commit: self._part(forge.checks(commit), []))
 
     @property
-    def open_pulls(self) -> list[Pull]:
+    def open_pulls(self) -> list[ForgePull]:
         """The open requests from this repository's task branches, as they were last listed."""
         return [each for each in self._pulls.values() if each.state == PullState.OPEN]
 
@@ -91,11 +91,11 @@ class PullReader:
         now, before = self._clock.monotonic(), dict(self._pulls)
         self._known = {number: each for number, each in self._known.items() if number in followed}
         self._checks.keep_only([each.head for each in self.open_pulls])
-        listed = [] if self._since_ms is None else await self._forge.changed_pulls(self._since_ms)
+        listed = [] if self._since_ms is None else await self._forge.list_changed_pulls(self._since_ms)
         since_ms = max([self._since_ms or 0, *(each.updated_ms for each in listed)])
         self._keep(listed)
         if self._since_ms is None or now >= self._full_list_at:
-            listed = await self._forge.open_pulls()
+            listed = await self._forge.list_open_pulls()
             self._pulls = {n: each for n, each in self._pulls.items() if n in followed and each.state != PullState.OPEN}
             self._keep(listed)
             self._full_list_at = now + FULL_LIST_SECONDS
@@ -161,7 +161,7 @@ class PullReader:
         self._known[record.number] = _Known(request, record.commit, since, now, self._refusals == refusals, checks)
         return request
 
-    async def fresh(self, number: int) -> Pull | None:
+    async def fresh(self, number: int) -> ForgePull | None:
         """A request as it is now; None if it was deleted."""
         try:
             pull = self._pulls[number] = await self._forge.pull(number)
@@ -177,7 +177,7 @@ class PullReader:
         if known := self._known.get(number):
             known.request = replace(known.request, posted=known.request.posted | {marker})
 
-    def _keep(self, listed: list[Pull]) -> None:
+    def _keep(self, listed: list[ForgePull]) -> None:
         for each in listed:
             self._bases.pop(each.number, None)
             if each.state == PullState.OPEN and each.base.startswith(_OURS):
@@ -185,28 +185,28 @@ class PullReader:
             if each.number in self._pulls or (each.branch.startswith(_OURS) and not each.is_from_fork):
                 self._pulls[each.number] = each
 
-    async def _discussion(self, pull: Pull) -> Discussion:
-        conversation = await self._part(self._forge.pull_conversation(pull.number), Conversation())
-        reviews = await self._part(self._forge.reviews(pull.number), Reviews())
+    async def _discussion(self, pull: ForgePull) -> Discussion:
+        conversation = await self._part(self._forge.read_pull_conversation(pull.number), ForgeConversation())
+        reviews = await self._part(self._forge.reviews(pull.number), ForgeReviews())
         writers = feedback.known_writers(reviews)
         for login in sorted(feedback.authors(conversation, reviews)):
             if await self._part(self._forge.has_rights(login), False):
                 writers.add(login)
         return Discussion(conversation, reviews, frozenset(writers))
 
-    async def _with_events(self, discussion: Discussion, pull: Pull) -> Discussion:
+    async def _with_events(self, discussion: Discussion, pull: ForgePull) -> Discussion:
         """Comments stay as they were, since nothing is known about the rights of new authors."""
-        now = await self._part(self._forge.pull_conversation(pull.number), discussion.conversation)
+        now = await self._part(self._forge.read_pull_conversation(pull.number), discussion.conversation)
         return replace(discussion, conversation=replace(discussion.conversation, events=now.events))
 
-    async def _checks_of(self, pull: Pull, task: BoardTask) -> list[ForgeCheck]:
+    async def _checks_of(self, pull: ForgePull, task: BoardTask) -> list[ForgeCheck]:
         if pull.state != PullState.OPEN or pull.head is None:
             return []
         checks = await self._checks.of(pull.head, seconds=0)
         return [] if has_trouble(checks) and not await self._is_newest(pull, task) else checks
 
     async def _with_standing(
-        self, discussion: Discussion, pull: Pull, task: BoardTask, checks: list[ForgeCheck], *, fresh: bool
+        self, discussion: Discussion, pull: ForgePull, task: BoardTask, checks: list[ForgeCheck], *, fresh: bool
     ) -> Discussion:
         """The base's checks can change how a request stands while its own stay the same."""
         if not has_trouble(checks):
@@ -218,7 +218,7 @@ class PullReader:
             logs[each.id] = discussion.logs[each.id] if each.id in discussion.logs else await self._log_of(each)
         return replace(discussion, checks=standing, logs=logs)
 
-    async def _is_newest(self, pull: Pull, task: BoardTask) -> bool:
+    async def _is_newest(self, pull: ForgePull, task: BoardTask) -> bool:
         """For a moment after a push, a forge still names the earlier commit as the request's newest."""
         if task.pull_request and task.pull_request.pushed == pull.head:
             return True
@@ -227,7 +227,7 @@ class PullReader:
     async def _log_of(self, check: ForgeCheck) -> str:
         """The failure is passed on also if its log cannot be had."""
         try:
-            return Scrubber(CREDENTIALS.tokens).scrub(await self._forge.check_log(check) or "")
+            return Scrubber(CREDENTIALS.tokens).scrub(await self._forge.read_check_log(check) or "")
         except ForgeUnusable:
             raise
         except ForgeError:
@@ -244,10 +244,10 @@ class PullReader:
             return without
 
 
-def _deleted(name: str, record: PullRequest) -> Pull:
+def _deleted(name: str, record: PullRequest) -> ForgePull:
     """A request that was deleted counts as closed."""
-    return Pull(record.number, record.url, PullState.CLOSED, task_branch(name), "", None, "", "", "", 0)
+    return ForgePull(record.number, record.url, PullState.CLOSED, task_branch(name), "", None, "", "", "", 0)
 
 
-def _version(pull: Pull) -> tuple[object, ...]:
+def _version(pull: ForgePull) -> tuple[object, ...]:
     return pull.updated_ms, pull.state, pull.head

@@ -13,8 +13,8 @@ from functools import partial
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeUnusable
 from cluster.agents.forges.policy import polling
-from cluster.agents.forges.policy.comments import marked
-from cluster.agents.forges.policy.items import Pull
+from cluster.agents.forges.policy.comments import add_marker
+from cluster.agents.forges.policy.items import ForgePull
 from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import MergeRepository
@@ -236,7 +236,7 @@ class PullWatcher:
             self._blocked.pop(name, None)
         return request
 
-    async def _act(self, name: str, task: BoardTask, pull: Pull, action: Action) -> bool:
+    async def _act(self, name: str, task: BoardTask, pull: ForgePull, action: Action) -> bool:
         """Carry out an action. Returns False if the task must wait for the next pass."""
         match action:
             case Record():
@@ -247,7 +247,7 @@ class PullWatcher:
                 if not await self._log.claim_comment(name, task, marker):
                     return False
                 try:
-                    await self._forge.comment_on_pull(pull.number, marked(marker, text))
+                    await self._forge.comment_on_pull(pull.number, add_marker(marker, text))
                 except Forbidden as error:
                     self._warn_of_rights(error)
                 self._reader.note_posted(pull.number, marker)
@@ -261,7 +261,7 @@ class PullWatcher:
                     self._notes.report_event(told)
         return True
 
-    async def _close(self, name: str, task: BoardTask, pull: Pull) -> None:
+    async def _close(self, name: str, task: BoardTask, pull: ForgePull) -> None:
         assert task.pull_request, "it is followed"
         await self._forge.close_pull(pull.number)
         why = f"{name} was dropped"
@@ -283,7 +283,7 @@ class PullWatcher:
         if recorded_dependencies(task):
             await self._merges.report_dependencies(name, (await self._board.read()).tasks, base, merged)
 
-    async def _report_merge(self, name: str, task: BoardTask, pull: Pull) -> bool:
+    async def _report_merge(self, name: str, task: BoardTask, pull: ForgePull) -> bool:
         """Tasks that wait for this one begin at once, so the base branch must show the merge first."""
         assert task.pull_request, "it is followed"
         repository, now = self._repository, self._clock.monotonic()

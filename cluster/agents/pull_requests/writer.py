@@ -20,7 +20,7 @@ from cluster.agents.pull_requests.policy import delivery
 from cluster.agents.pull_requests.policy.delivery import SignatureRule, Signing
 from cluster.agents.pull_requests.policy.description import Evidence, SignedMerge
 from cluster.agents.pull_requests.trials import Append, Copy, Included, Keep, Rewrite, Trial
-from cluster.agents.receipts.writing import without_secrets
+from cluster.agents.receipts.writing import mask_secrets
 from swoosh.state import Check
 
 _ADVICE = (
@@ -52,7 +52,7 @@ class PullWriter:
         """
         receipt = await self._messages.write_message([landing], 0, parent, check, target.rules)
         names = {who: self._messages.principal_name(who) for who in landing.task.verdicts}
-        return Evidence(names, target.tip, without_secrets(target.rules.check) or None, receipt)
+        return Evidence(names, target.tip, mask_secrets(target.rules.check) or None, receipt)
 
     async def signed_merge(self, landing: BatchItem, check: Check, target: Target, head: str) -> SignedMerge:
         """The message for the merge of a pull request's commit ``head`` into the base branch. Raises Unavailable."""

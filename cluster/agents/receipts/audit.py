@@ -1,7 +1,8 @@
-"""Audits a history: verifies every receipt, follows each batch to its checked tree, and finds the other commits. Pure.
+"""Audits a history: verifies every receipt, follows each batch to its checked tree, and finds the other commits.
 
-A receipt stands for its merge and for the commits of its submission. Every other commit came another way: it can be
-reached from a tip without going into a submission. Such a commit may still have the change of a task (changes.py).
+A receipt covers its merge and the commits of its submission. Any other commit can be reached from a tip without
+entering a submission, so it did not come through the merge queue. Such a commit may still contain the change of a task
+(see changes.py). This module is pure.
 """
 
 from __future__ import annotations
@@ -18,180 +19,213 @@ from msgspec.structs import replace
 
 from cluster.agents.git.change_id import ChangeFingerprint
 from cluster.agents.receipts.change_format import StoredReceipt
-from cluster.agents.receipts.changes import Change, ChangeVerifier, Match, Series, Status, with_checks
-from cluster.agents.receipts.format import Commit
+from cluster.agents.receipts.changes import (
+    AuditedChange,
+    ChangeVerifier,
+    CommitSeries,
+    ReceiptMatch,
+    UnverifiedStatus,
+    attach_checks,
+)
+from cluster.agents.receipts.format import RawCommit
 from cluster.agents.receipts.trust import Trust
-from cluster.agents.receipts.verify import ApprovalKind, Fault, FaultCode, Merge, verify
+from cluster.agents.receipts.verify import ApprovalKind, AuditedMerge, AuditFailure, AuditFailureCode, verify_merge
 from swoosh.principal import CANONICAL
 
 MERGER_EMAIL = "swoosh@swoosh.invalid"
 _TRAILER = re.compile(r"^(Task|Done-by|Approved-by): (.+)$", re.MULTILINE)
 _TWO_NAMES = re.compile(r"(.+) \((.+)\)")
-"""In ``Done-by``: what an agent called itself, and the name of its key."""
+"""Matches the two names in ``Done-by``: the name that an agent gave itself, and the name of its key."""
 
 
-class History(NamedTuple):
-    """The commits to audit by id, each before its parents. A shallow clone lacks the parents of those in ``cut``.
+class AuditedHistory(NamedTuple):
+    """The commits to audit, by id, each before its parents.
 
-    ``excluded`` are the commits after which ranges begin.
+    A shallow clone lacks the parents of the commits in ``cut``. ``excluded`` lists the start ``A`` of each range
+    ``A..B``.
     """
 
     tips: Sequence[str]
-    commits: Mapping[str, Commit]
+    commits: Mapping[str, RawCommit]
     cut: Sequence[str] = ()
     excluded: Sequence[str] = ()
 
 
-class Comparison(NamedTuple):
-    """What git knows of a history beyond its commits. ``merges`` has the result of each repeated merge."""
+class RepositoryFacts(NamedTuple):
+    """The facts that an audit needs from git, in addition to the commits themselves.
+
+    Attributes:
+        stored: the receipts of changes in the repository.
+        fingerprints: the fingerprint of each series of commits that may match one of those receipts.
+        merges: the result of repeating each merge commit that has no receipt.
+        outside_head: the audited commits that HEAD does not contain.
+    """
 
     stored: Sequence[StoredReceipt]
-    fingerprints: Mapping[Series, ChangeFingerprint]
-    merges: Mapping[str, Status]
+    fingerprints: Mapping[CommitSeries, ChangeFingerprint]
+    merges: Mapping[str, UnverifiedStatus]
     outside_head: frozenset[str]
 
 
-_NOT_COMPARED = Comparison((), {}, {}, frozenset())
+_NO_FACTS = RepositoryFacts((), {}, {}, frozenset())
 _NOT_COVERED = {
-    Status.NO_RECEIPT: "has no receipt",
-    Status.RECEIPT_NOT_FOUND: "names a task whose receipt this repository lacks",
-    Status.CONTEXT_DIFFERS: "has the lines of a task in another context",
-    Status.SEVERAL_TASKS: "has several tasks in one commit",
-    Status.CHANGED_MERGE: "has no receipt, and differs from git's own merge of its parents",
-    Status.MERGE_NOT_COMPARED: "has no receipt, and git cannot repeat this merge",
+    UnverifiedStatus.NO_RECEIPT: "has no receipt",
+    UnverifiedStatus.RECEIPT_NOT_FOUND: "names a task whose receipt this repository lacks",
+    UnverifiedStatus.CONTEXT_DIFFERS: "has the lines of a task in another context",
+    UnverifiedStatus.SEVERAL_TASKS: "has several tasks in one commit",
+    UnverifiedStatus.CHANGED_MERGE: "has no receipt, and differs from git's own merge of its parents",
+    UnverifiedStatus.MERGE_NOT_COMPARED: "has no receipt, and git cannot repeat this merge",
 }
 
 
-class Demands(NamedTuple):
-    """What must hold, besides that no receipt is forged.
+class AuditRequirements(NamedTuple):
+    """What an audit requires in addition to valid receipts.
 
-    ``strict``: nothing came another way, and no batch or history is incomplete. ``approvals``: each merge has so many
-    signed approvals from others than its authors.
+    With ``strict``, receipts must cover every commit, and no batch or history may be incomplete. Each merge needs at
+    least ``approvals`` signed approvals from others than its authors.
     """
 
     strict: bool = False
     approvals: int = 0
 
 
-class Origin(StrEnum):
-    """How a commit without a receipt seems to have come. That is read from its committer, which anybody can set."""
+class CommitOrigin(StrEnum):
+    """The apparent origin of a commit without a receipt. It is derived from the committer, which anybody can set."""
 
     TASK_MERGE = "task_merge"
     """A merger's commit for a task, from a version that wrote no receipts."""
     BASE_MERGE = "base_merge"
-    """A merger's commit that took in the base branch, or restored merged work."""
+    """A merger's commit that merged the base branch, or restored merged work."""
     MERGE = "merge"
     COMMIT = "commit"
 
 
-class Other(msgspec.Struct, frozen=True):
-    """A commit that came another way. ``names`` are those in its trailers Done-by and Approved-by, unproven."""
+class UnverifiedCommit(msgspec.Struct, frozen=True):
+    """A commit that no receipt covers.
+
+    ``names`` come from its trailers Done-by and Approved-by, and are not verified.
+    """
 
     commit: str
-    origin: Origin
+    origin: CommitOrigin
     committer: str
     subject: str
     names: tuple[str, ...]
-    status: Status
+    status: UnverifiedStatus
     author: str = ""
 
 
-class Audit(msgspec.Struct, frozen=True):
-    """The result, with commits oldest first. It is ``ok`` if there are no faults. ``cut`` is as in ``History``.
+class AuditResult(msgspec.Struct, frozen=True):
+    """The result of an audit, with commits listed oldest first. It is ``ok`` if there are no ``faults``.
 
-    ``not_in_head`` are the verified merges that HEAD has neither as such nor as one of the ``changes``.
+    A shallow clone lacks the parents of the commits in ``cut``. ``not_in_head`` lists the verified merges that HEAD
+    contains neither directly nor as one of the ``changes``.
     """
 
     ok: bool
-    merges: list[Merge]
-    others: list[Other]
-    faults: list[Fault]
+    merges: list[AuditedMerge]
+    others: list[UnverifiedCommit]
+    faults: list[AuditFailure]
     cut: list[str]
-    changes: list[Change]
+    changes: list[AuditedChange]
     not_in_head: list[str]
 
 
-def audit(history: History, trust: Trust, demands: Demands, comparison: Comparison = _NOT_COMPARED) -> Audit:
-    """Audit all commits of a history. Without a ``comparison``, only the receipts of merge commits count."""
-    outside, verifier = outside_submissions(history), ChangeVerifier(comparison.stored, comparison.fingerprints, trust)
-    merges: dict[str, Merge] = {}
-    rest: list[Commit] = []
-    faults: list[Fault] = []
+def audit_history(
+    history: AuditedHistory, trust: Trust, requirements: AuditRequirements, facts: RepositoryFacts = _NO_FACTS
+) -> AuditResult:
+    """Audit all commits of a history. Without ``facts``, only the receipts of merge commits count."""
+    outside, verifier = (
+        find_commits_outside_submissions(history),
+        ChangeVerifier(facts.stored, facts.fingerprints, trust),
+    )
+    merges: dict[str, AuditedMerge] = {}
+    rest: list[RawCommit] = []
+    failures: list[AuditFailure] = []
     for commit in reversed(list(history.commits.values())):
         if commit.has_receipt and not (commit.id in outside and verifier.is_copy(commit)):
-            merge, found = verify(commit, trust)
-            if found and commit.id not in outside and not (merge and merge.merger.known):
+            merge, new_failures = verify_merge(commit, trust)
+            if new_failures and commit.id not in outside and not (merge and merge.merger.known):
                 reason = "it is part of a submission, and has a receipt that no trusted merger signed for it"
-                merge, found = None, [Fault(commit.id, FaultCode.HIDDEN, reason), *found]
-            faults += found
+                merge, new_failures = None, [AuditFailure(commit.id, AuditFailureCode.HIDDEN, reason), *new_failures]
+            failures += new_failures
             if merge:
                 merges[commit.id] = merge
         elif commit.id in outside:
             rest.append(commit)
-    _follow_batches(merges, history)
-    changes, others, found = _audit_rest(rest, history, verifier, comparison)
+    _propagate_batch_checks(merges, history)
+    changes, others, new_failures = _audit_plain_commits(rest, history, verifier, facts)
     receipts = merges | {each.commit: each.merge for each in changes}
-    faults += [*found, *_reused_invitations(receipts), *_too_few_approvals(demands.approvals, receipts)]
-    if demands.strict:
-        faults += _not_covered(merges.values(), others, history.cut)
-    failed = {each.commit for each in faults}
+    failures += [
+        *new_failures,
+        *_find_reused_invitations(receipts),
+        *_find_too_few_approvals(requirements.approvals, receipts),
+    ]
+    if requirements.strict:
+        failures += _find_strict_failures(merges.values(), others, history.cut)
+    failed = {each.commit for each in failures}
     listed = [replace(each, verified=each.commit not in failed) for each in merges.values()]
     changes = [replace(each, verified=each.commit not in failed) for each in changes]
-    absent = _not_in_head(listed, changes, comparison.outside_head)
-    return Audit(not faults, listed, others, faults, list(history.cut), changes, absent)
+    absent = _find_merges_not_in_head(listed, changes, facts.outside_head)
+    return AuditResult(not failures, listed, others, failures, list(history.cut), changes, absent)
 
 
-def _audit_rest(
-    commits: Sequence[Commit], history: History, verifier: ChangeVerifier, comparison: Comparison
-) -> tuple[list[Change], list[Other], list[Fault]]:
-    """Sort the commits without a receipt of their own. All lists are oldest first."""
-    matches, others, faults = list[Match](), list[Other](), list[Fault]()
+def _audit_plain_commits(
+    commits: Sequence[RawCommit], history: AuditedHistory, verifier: ChangeVerifier, facts: RepositoryFacts
+) -> tuple[list[AuditedChange], list[UnverifiedCommit], list[AuditFailure]]:
+    """Sort the commits without a receipt of their own into changes, unverified commits and failures, oldest first."""
+    matches, others, failures = list[ReceiptMatch](), list[UnverifiedCommit](), list[AuditFailure]()
     children = Counter([*history.tips, *(parent for each in history.commits.values() for parent in each.parents)])
     covered: set[str] = set()
     for commit in (each for each in reversed(commits) if each.id not in covered):
-        result: Match | Status | Fault = Status.NO_RECEIPT
+        result: ReceiptMatch | UnverifiedStatus | AuditFailure = UnverifiedStatus.NO_RECEIPT
         if len(commit.parents) > 1:
-            result = comparison.merges.get(commit.id, Status.MERGE_NOT_COMPARED)
+            result = facts.merges.get(commit.id, UnverifiedStatus.MERGE_NOT_COMPARED)
         elif commit.id not in history.cut:
             result = verifier.verify(commit, history.commits)
         match result:
-            case Match():
+            case ReceiptMatch():
                 matches.append(result)
-                faults += reversed(result.faults)
+                failures += reversed(result.faults)
                 # A branch from the middle of a series has files that the series as a whole may not have.
                 covered.update(takewhile(lambda each: children[each] == 1, reversed(result.change.commits[:-1])))
-            case Fault():
-                faults.append(result)
-            case Status():
-                others.append(_other(commit, result))
-    return list(with_checks(matches, history.commits))[::-1], others[::-1], faults[::-1]
+            case AuditFailure():
+                failures.append(result)
+            case UnverifiedStatus():
+                others.append(_describe_unverified_commit(commit, result))
+    return list(attach_checks(matches, history.commits))[::-1], others[::-1], failures[::-1]
 
 
-def _not_in_head(merges: Sequence[Merge], changes: Sequence[Change], outside_head: Collection[str]) -> list[str]:
+def _find_merges_not_in_head(
+    merges: Sequence[AuditedMerge], changes: Sequence[AuditedChange], outside_head: Collection[str]
+) -> list[str]:
     present = {each.merge.work for each in changes if each.verified and each.commit not in outside_head}
     present |= {each.work for each in merges if each.verified and each.commit not in outside_head}
     return [each.commit for each in merges if each.verified and each.work not in present]
 
 
-def work_of(found: Audit, agent: str) -> Audit:
-    """Only the work that an agent wrote or approved. ``agent`` is its name or its key. All faults stay."""
+def filter_by_agent(result: AuditResult, agent: str) -> AuditResult:
+    """Reduce an audit's result to the work that an agent wrote or approved, but keep all failures.
 
-    def is_wanted(merge: Merge) -> bool:
+    ``agent`` is the agent's name or key.
+    """
+
+    def is_wanted(merge: AuditedMerge) -> bool:
         parties = (*merge.authors, *(each.by for each in merge.approvals))
         return any({agent, CANONICAL + agent} & {each.name, each.key} for each in parties)
 
-    merges = {each.commit: each for each in found.merges if is_wanted(each)}
+    merges = {each.commit: each for each in result.merges if is_wanted(each)}
     return replace(
-        found,
+        result,
         merges=list(merges.values()),
-        others=[each for each in found.others if agent in each.names],
-        changes=[each for each in found.changes if is_wanted(each.merge)],
-        not_in_head=[each for each in found.not_in_head if each in merges],
+        others=[each for each in result.others if agent in each.names],
+        changes=[each for each in result.changes if is_wanted(each.merge)],
+        not_in_head=[each for each in result.not_in_head if each in merges],
     )
 
 
-def outside_submissions(history: History) -> set[str]:
-    """The commits that can be reached from a tip without going into a submission."""
+def find_commits_outside_submissions(history: AuditedHistory) -> set[str]:
+    """Return the commits that can be reached from a tip without entering a submission."""
     reached = set(history.tips)
     for commit in history.commits.values():
         if commit.id in reached:
@@ -199,8 +233,8 @@ def outside_submissions(history: History) -> set[str]:
     return reached
 
 
-def _follow_batches(merges: dict[str, Merge], history: History) -> None:
-    """Pass ``checked_at`` from the end of each batch back to its earlier merges. ``merges`` are oldest first."""
+def _propagate_batch_checks(merges: dict[str, AuditedMerge], history: AuditedHistory) -> None:
+    """Copy ``checked_at`` from the last merge of each batch to its earlier merges. ``merges`` are oldest first."""
     for commit in reversed(merges):
         later, earlier = merges[commit], merges.get(history.commits[commit].parents[0])
         if (
@@ -212,8 +246,11 @@ def _follow_batches(merges: dict[str, Merge], history: History) -> None:
             merges[earlier.commit] = replace(earlier, checked_at=later.checked_at)
 
 
-def _reused_invitations(receipts: Mapping[str, Merge]) -> Iterator[Fault]:
-    """The cluster takes an invitation only once, but whoever has kept its text can still sign certificates with it."""
+def _find_reused_invitations(receipts: Mapping[str, AuditedMerge]) -> Iterator[AuditFailure]:
+    """Yield a failure for each receipt with a key whose invitation has also certified another key.
+
+    The cluster accepts an invitation only once, but whoever has kept its text can still sign certificates with it.
+    """
     keys: dict[str, set[str]] = {}
     trusted = {commit: merge for commit, merge in receipts.items() if merge.merger.known}
     for merge in trusted.values():
@@ -223,37 +260,43 @@ def _reused_invitations(receipts: Mapping[str, Merge]) -> Iterator[Fault]:
         for key, invitation in merge.invited.items():
             if len(keys[invitation]) > 1:
                 reason = f"names {key}, whose invitation has also certified another key; only one of them has joined"
-                yield Fault(commit, FaultCode.INVITATION_REUSED, reason)
+                yield AuditFailure(commit, AuditFailureCode.INVITATION_REUSED, reason)
 
 
-def _other(commit: Commit, status: Status) -> Other:
+def _describe_unverified_commit(commit: RawCommit, status: UnverifiedStatus) -> UnverifiedCommit:
     subject, _, body = commit.message.decode(errors="replace").partition("\n")
     trailers = _TRAILER.findall(body)
-    origin = Origin.MERGE if len(commit.parents) > 1 else Origin.COMMIT
-    if commit.committer_email == MERGER_EMAIL and origin is Origin.MERGE:
-        origin = Origin.TASK_MERGE if any(key == "Task" for key, _ in trailers) else Origin.BASE_MERGE
+    origin = CommitOrigin.MERGE if len(commit.parents) > 1 else CommitOrigin.COMMIT
+    if commit.committer_email == MERGER_EMAIL and origin is CommitOrigin.MERGE:
+        origin = CommitOrigin.TASK_MERGE if any(key == "Task" for key, _ in trailers) else CommitOrigin.BASE_MERGE
     names: list[str] = []
     for key, value in trailers:
         if key != "Task":
             both = _TWO_NAMES.fullmatch(value[:1_000])
             names += both.groups() if both else [value]
-    return Other(commit.id, origin, commit.committer_email, subject, tuple(names), status, commit.author_email)
+    return UnverifiedCommit(
+        commit.id, origin, commit.committer_email, subject, tuple(names), status, commit.author_email
+    )
 
 
-def _too_few_approvals(wanted: int, receipts: Mapping[str, Merge]) -> Iterator[Fault]:
+def _find_too_few_approvals(required: int, receipts: Mapping[str, AuditedMerge]) -> Iterator[AuditFailure]:
     for commit, merge in receipts.items():
         kinds = (ApprovalKind.INDEPENDENT, ApprovalKind.OPERATOR)
         count = sum(each.signed and each.kind in kinds for each in merge.approvals)
-        if count < wanted:
-            reason = f"has {count} signed approvals from others than its authors, and --approvals is {wanted}"
-            yield Fault(commit, FaultCode.TOO_FEW_APPROVALS, reason)
+        if count < required:
+            reason = f"has {count} signed approvals from others than its authors, and --approvals is {required}"
+            yield AuditFailure(commit, AuditFailureCode.TOO_FEW_APPROVALS, reason)
 
 
-def _not_covered(merges: Collection[Merge], others: Sequence[Other], cut: Sequence[str]) -> Iterator[Fault]:
+def _find_strict_failures(
+    merges: Collection[AuditedMerge], others: Sequence[UnverifiedCommit], cut: Sequence[str]
+) -> Iterator[AuditFailure]:
     for merge in merges:
         if merge.checked_at is None:
-            yield Fault(merge.commit, FaultCode.INCOMPLETE, "the history lacks the end of its batch, which was checked")
+            yield AuditFailure(
+                merge.commit, AuditFailureCode.INCOMPLETE, "the history lacks the end of its batch, which was checked"
+            )
     for other in others:
-        if other.status is not Status.CLEAN_MERGE:
-            yield Fault(other.commit, FaultCode.NO_RECEIPT, _NOT_COVERED[other.status])
-    yield from (Fault(each, FaultCode.INCOMPLETE, "this shallow clone lacks its parents") for each in cut)
+        if other.status is not UnverifiedStatus.CLEAN_MERGE:
+            yield AuditFailure(other.commit, AuditFailureCode.NO_RECEIPT, _NOT_COVERED[other.status])
+    yield from (AuditFailure(each, AuditFailureCode.INCOMPLETE, "this shallow clone lacks its parents") for each in cut)

@@ -1,7 +1,10 @@
-"""The receipt of a change: a copy of a merge's receipt, and a signed statement of which changes are that work. Pure.
+"""Defines the receipt of a change: a copy of a merge's receipt, plus a signed list of changes that are its work.
 
-It needs none of the merge's commits or files, so it outlives a rewritten history and keeps nothing of it alive.
-Version 1 is in users' repositories for good: never change the members below or their order. Add a version instead.
+Such a receipt needs none of the merge's commits or files. So it survives a rewrite of history, and keeps no old commit
+from being pruned. This module is pure.
+
+Version 1 is stored permanently in users' repositories: never change the fields below or their order. Add a version
+instead.
 """
 
 from __future__ import annotations
@@ -13,45 +16,45 @@ import msgspec
 
 from cluster.agents.git.change_id import ChangeFingerprint
 from cluster.agents.policy.commits.change_trailer import ChangeName
-from cluster.agents.receipts.format import Commit, Identity, are_consistent, parse_receipt
+from cluster.agents.receipts.format import RawCommit, ReceiptIdentity, are_identities_consistent, parse_receipt
 from swoosh import statements
 from swoosh.errors import UNREADABLE, Malformed
 from swoosh.hashing import is_commit, preimage
 
 Sign = Callable[[bytes], str]
-"""Returns the signature of a statement in hex."""
+"""A function that signs a statement, and returns the signature in hex."""
 _KIND = "change-receipt"
 
 
 class PassedCheck(NamedTuple):
-    """A check command, without secrets, and the tree on which it has passed."""
+    """A check command with its secrets removed, and the tree on which it has passed."""
 
     command: str
     tree: str
 
 
 class ChangeReceipt(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """The first of ``identities`` states that each of ``changes`` is the work of a merge, on one base or another.
+    """A statement by the first of ``identities`` that each of ``changes`` is the work of a merge, on some base.
 
-    The first four members are those of the merge commit. ``check`` has passed with all tasks that were taken together.
+    The first four fields are those of the merge commit. ``check`` has passed on all tasks that were taken together.
     """
 
     commit: str
     tree: str
     parents: tuple[str, ...]
     message: bytes
-    identities: tuple[Identity, ...]
+    identities: tuple[ReceiptIdentity, ...]
     changes: tuple[ChangeFingerprint, ...]
     check: PassedCheck | None
 
     @property
-    def merge(self) -> Commit:
-        """The merge commit, as far as its receipt covers it."""
-        return Commit(self.commit, self.tree, self.parents, "", self.message)
+    def merge(self) -> RawCommit:
+        """The merge commit, with only the fields that its receipt covers."""
+        return RawCommit(self.commit, self.tree, self.parents, "", self.message)
 
 
 class StoredReceipt(NamedTuple):
-    """The receipt of a change as it was read, and the name by which a commit's trailer refers to it."""
+    """The receipt of a change as it was read from its file, and the name by which a commit's trailer refers to it."""
 
     name: ChangeName
     content: ChangeReceipt
@@ -60,7 +63,7 @@ class StoredReceipt(NamedTuple):
 
     @property
     def is_signed(self) -> bool:
-        """Whether the signature is that of its first identity."""
+        """Whether the receipt has a valid signature of its first identity."""
         return statements.verify(self.content.identities[0].principal, preimage(_KIND, self.body), self.signature.hex())
 
 
@@ -68,25 +71,28 @@ _file_decoder = msgspec.msgpack.Decoder(tuple[Literal[1], bytes, bytes])
 _body_decoder = msgspec.msgpack.Decoder(ChangeReceipt)
 
 
-def signed_receipt(
-    merge: Commit,
+def sign_change_receipt(
+    merge: RawCommit,
     changes: list[ChangeFingerprint],
-    signer: tuple[Identity, ...],
+    signer: tuple[ReceiptIdentity, ...],
     sign: Sign,
     check: PassedCheck | None = None,
 ) -> bytes:
-    """The file for the receipt of a change. ``signer`` is the key of ``sign``, and the issuers of its certificates."""
+    """Sign the receipt of a change, and return the content of its file.
+
+    ``signer`` lists the key that ``sign`` uses, followed by the issuers of its certificates.
+    """
     distinct = tuple(dict.fromkeys(changes))
     content = ChangeReceipt(merge.id, merge.tree, merge.parents, merge.message, signer, distinct, check)
     body = msgspec.msgpack.encode(content)
     return msgspec.msgpack.encode((1, body, bytes.fromhex(sign(preimage(_KIND, body)))))
 
 
-def parse_stored(data: bytes) -> StoredReceipt:
-    """Read such a file. No signature is verified here.
+def parse_change_receipt(data: bytes) -> StoredReceipt:
+    """Parse the file of a change's receipt, without verifying any signature.
 
     Raises:
-        Malformed: it is damaged, or has a newer format.
+        Malformed: the file is damaged, or has a newer format.
     """
     try:
         _, body, signature = _file_decoder.decode(data)
@@ -94,7 +100,7 @@ def parse_stored(data: bytes) -> StoredReceipt:
     except UNREADABLE:
         raise Malformed("the receipt is damaged, or has a newer format") from None
     objects = [content.commit, content.tree, *content.parents, *([content.check.tree] if content.check else [])]
-    if not are_consistent(content.identities) or not all(map(is_commit, objects)):
+    if not are_identities_consistent(content.identities) or not all(map(is_commit, objects)):
         raise Malformed("the receipt is damaged")
     inner = parse_receipt(content.merge)
     return StoredReceipt(ChangeName.of(inner.receipt.task, inner.submission), content, body, signature)

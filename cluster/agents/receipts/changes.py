@@ -1,6 +1,7 @@
-"""Verifies ordinary commits against the receipts of changes. Pure.
+"""Verifies ordinary commits, such as squashes and cherry-picks, against the receipts of changes.
 
-A commit that names a task must have that task's change. Any other commit is verified if a receipt has its change id.
+A commit that names a task must contain that task's change. Any other commit is verified if a receipt has its change id.
+This module is pure.
 """
 
 from __future__ import annotations
@@ -18,74 +19,88 @@ from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
 from cluster.agents.policy.commits.change_trailer import CHANGE_TRAILER, ChangeName, changes_named
 from cluster.agents.policy.commits.delivery_trailer import trailer_in
 from cluster.agents.receipts.change_format import PassedCheck, StoredReceipt
-from cluster.agents.receipts.format import Commit, receipt_line
-from cluster.agents.receipts.trust import Trust, invitations_in
-from cluster.agents.receipts.verify import Fault, FaultCode, Merge, Party, parties_of, signer_faults, verify
+from cluster.agents.receipts.format import RawCommit, find_receipt_line
+from cluster.agents.receipts.trust import Trust, find_invitations
+from cluster.agents.receipts.verify import (
+    AuditedMerge,
+    AuditFailure,
+    AuditFailureCode,
+    MergeParticipant,
+    find_signer_failures,
+    resolve_participants,
+    verify_merge,
+)
 
 _SERIES_MAX = 20
 
-Series = tuple[str, ...]
-"""One commit, or several of which each is the only parent of the next."""
+CommitSeries = tuple[str, ...]
+"""The ids of one commit, or of several commits of which each is the only parent of the next."""
 
 
-class Status(StrEnum):
-    """What is known of a commit that no receipt verifies."""
+class UnverifiedStatus(StrEnum):
+    """What an audit knows about a commit that no receipt verifies."""
 
     NO_RECEIPT = "no_receipt"
     RECEIPT_NOT_FOUND = "receipt_not_found"
     CONTEXT_DIFFERS = "context_differs"
     SEVERAL_TASKS = "several_tasks"
     CLEAN_MERGE = "clean_merge"
-    """It has the tree of git's own merge of its parents, so it counts as covered."""
+    """The merge has the same tree as git's automatic merge of its parents, so it counts as covered."""
     CHANGED_MERGE = "changed_merge"
     MERGE_NOT_COMPARED = "merge_not_compared"
 
 
-class Change(msgspec.Struct, frozen=True):
-    """The work of a ``merge`` in other ``commits``, of which ``commit`` is the last. ``signer`` vouches for its ``id``.
+class AuditedChange(msgspec.Struct, frozen=True):
+    """A copy of the work of a ``merge`` in other ``commits``, of which ``commit`` is the last.
 
-    ``checked_at`` is this commit, or a later one of the same tasks, on whose tree ``check_command`` has passed. Both
-    are None if no check is known for such a tree.
+    ``signer`` has signed that the change ``id`` is this work. ``checked_at`` is this commit, or a later one that was
+    taken with it, on whose tree ``check_command`` has passed. Both are None if no check is known for such a tree.
     """
 
     commit: str
-    commits: Series
+    commits: CommitSeries
     id: str
     verified: bool
-    signer: Party
-    merge: Merge
+    signer: MergeParticipant
+    merge: AuditedMerge
     checked_at: str | None = None
     check_command: str | None = None
 
 
-class Match(NamedTuple):
-    """A change that receipts have, the checks that they name, and what is wrong with the best of them."""
+class ReceiptMatch(NamedTuple):
+    """A change that matches stored receipts, with the checks that they name and the failures of the best one."""
 
-    change: Change
+    change: AuditedChange
     checks: Sequence[PassedCheck]
-    faults: Sequence[Fault]
+    faults: Sequence[AuditFailure]
 
 
-def series_ending_at(commit: Commit, commits: Mapping[str, Commit]) -> Iterator[Series]:
-    """The commit alone, and then with more and more of an agent's commits before it, as a rebase leaves them."""
-    series: Series = ()
+def list_series_ending_at(commit: RawCommit, commits: Mapping[str, RawCommit]) -> Iterator[CommitSeries]:
+    """Yield the commit alone, and then with more and more of the agent's commits before it.
+
+    A rebase leaves a submission as such a series of commits.
+    """
+    series: CommitSeries = ()
     while len(commit.parents) == 1 and len(series) < _SERIES_MAX:
         yield (series := (commit.id, *series))
         parent = commits.get(commit.parents[0])
-        if parent is None or not (_is_agents(commit) and _is_agents(parent)):
+        if parent is None or not (_is_agent_commit(commit) and _is_agent_commit(parent)):
             return
         commit = parent
 
 
-def _is_agents(commit: Commit) -> bool:
+def _is_agent_commit(commit: RawCommit) -> bool:
     return commit.author_email.endswith(AGENT_EMAIL_SUFFIX) and not commit.has_receipt
 
 
 class ChangeVerifier:
-    """Looks up the receipts for commits. ``fingerprints`` may lack a series whose paths no receipt has."""
+    """Verifies commits against the stored receipts of changes.
+
+    ``fingerprints`` may omit a series of commits whose paths occur in no receipt.
+    """
 
     def __init__(
-        self, stored: Iterable[StoredReceipt], fingerprints: Mapping[Series, ChangeFingerprint], trust: Trust
+        self, stored: Iterable[StoredReceipt], fingerprints: Mapping[CommitSeries, ChangeFingerprint], trust: Trust
     ) -> None:
         self._fingerprints, self._trust = fingerprints, trust
         self._by_id = defaultdict[str, list[StoredReceipt]](list)
@@ -93,82 +108,92 @@ class ChangeVerifier:
         self._names: dict[bytes | None, ChangeName] = {}
         for each in stored:
             self._by_name[each.name].append(each)
-            self._names[receipt_line(each.content.message)] = each.name
+            self._names[find_receipt_line(each.content.message)] = each.name
             for change_id in {change.id for change in each.content.changes} - {EMPTY_CHANGE_ID}:
                 self._by_id[change_id].append(each)
 
-    def is_copy(self, commit: Commit) -> bool:
-        """Whether a commit has the receipt line of a known merge but one parent, as after `git cherry-pick -m 1`."""
-        return len(commit.parents) == 1 and receipt_line(commit.message) in self._names
+    def is_copy(self, commit: RawCommit) -> bool:
+        """Return whether a commit has a known merge's receipt but only one parent, as after `git cherry-pick -m 1`."""
+        return len(commit.parents) == 1 and find_receipt_line(commit.message) in self._names
 
-    def verify(self, commit: Commit, commits: Mapping[str, Commit]) -> Match | Status | Fault:
-        """The change that ends with this commit, or why there is none."""
+    def verify(
+        self, commit: RawCommit, commits: Mapping[str, RawCommit]
+    ) -> ReceiptMatch | UnverifiedStatus | AuditFailure:
+        """Return the receipt's match for the change that ends with this commit, or the reason why there is none."""
         names = changes_named(commit.message.decode(errors="replace"))
         if self.is_copy(commit):
-            names = [self._names[receipt_line(commit.message)]]
-        for series in series_ending_at(commit, commits):
-            if (match := self._match(series, names)) and (names or not match.faults):
+            names = [self._names[find_receipt_line(commit.message)]]
+        for series in list_series_ending_at(commit, commits):
+            if (match := self._find_match(series, names)) and (names or not match.faults):
                 return match
         if len(names) != 1:
-            return Status.SEVERAL_TASKS if names else self._delivered(commit)
-        return self._mismatch(commit, names[0])
+            return UnverifiedStatus.SEVERAL_TASKS if names else self._verify_pull_request_commit(commit)
+        return self._explain_mismatch(commit, names[0])
 
-    def _delivered(self, commit: Commit) -> Match | Status:
-        """Why the commit of a pull request is not verified. A squash keeps its trailer also if people have added to it,
-        so another change is no fault here.
+    def _verify_pull_request_commit(self, commit: RawCommit) -> ReceiptMatch | UnverifiedStatus:
+        """Verify a commit by the trailer of a pull request, if it has one.
+
+        A squash keeps that trailer even if people have added commits, so a different change is not a failure here.
         """
         if (trailer := trailer_in(commit.message.decode(errors="replace"))) is None:
-            return Status.NO_RECEIPT
+            return UnverifiedStatus.NO_RECEIPT
         if not self._by_name[trailer.name]:
-            return Status.RECEIPT_NOT_FOUND
-        return self._match((commit.id,), [trailer.name]) or Status.NO_RECEIPT
+            return UnverifiedStatus.RECEIPT_NOT_FOUND
+        return self._find_match((commit.id,), [trailer.name]) or UnverifiedStatus.NO_RECEIPT
 
-    def _match(self, series: Series, names: Sequence[ChangeName]) -> Match | None:
-        if (own := self._fingerprints.get(series)) is None:
+    def _find_match(self, series: CommitSeries, names: Sequence[ChangeName]) -> ReceiptMatch | None:
+        if (fingerprint := self._fingerprints.get(series)) is None:
             return None
-        fitting = [each for each in self._by_id[own.id] if not names or list(names) == [each.name]]
-        matches = [match for each in fitting if (match := self._read(each, series, own))]
+        fitting = [each for each in self._by_id[fingerprint.id] if not names or list(names) == [each.name]]
+        matches = [match for each in fitting if (match := self._verify_stored_receipt(each, series, fingerprint))]
         if good := [each for each in matches if not each.faults]:
             return good[0]._replace(checks=[check for each in good for check in each.checks])
         return matches[0] if matches else None
 
-    def _read(self, stored: StoredReceipt, series: Series, own: ChangeFingerprint) -> Match | None:
-        """None if the receipt, or the merge in it, is not as it was signed."""
+    def _verify_stored_receipt(
+        self, stored: StoredReceipt, series: CommitSeries, fingerprint: ChangeFingerprint
+    ) -> ReceiptMatch | None:
+        """Verify one stored receipt for a series. Return None if it or its merge was altered after signing."""
         content, commit = stored.content, series[-1]
-        merge, of_merge = verify(content.merge, self._trust)
+        merge, merge_failures = verify_merge(content.merge, self._trust)
         if merge is None or not stored.is_signed:
             return None
-        signer = parties_of(content.identities, merge.project, self._trust)[0]
-        reasons = [*((each.code, each.reason) for each in of_merge), *signer_faults(signer, merge.project)]
-        faults = [Fault(commit, *each) for each in dict.fromkeys(reasons)]
+        signer = resolve_participants(content.identities, merge.project, self._trust)[0]
+        reasons = [*((each.code, each.reason) for each in merge_failures), *find_signer_failures(signer, merge.project)]
+        failures = [AuditFailure(commit, *each) for each in dict.fromkeys(reasons)]
         if signer.known:
-            merge = replace(merge, invited=merge.invited | invitations_in(content.identities))
+            merge = replace(merge, invited=merge.invited | find_invitations(content.identities))
         checks = (PassedCheck(merge.check.command, merge.check.tree), content.check)
-        change = Change(commit, series, own.id, not faults, signer, merge)
-        return Match(change, [each for each in checks if each and each.command], faults)
+        change = AuditedChange(commit, series, fingerprint.id, not failures, signer, merge)
+        return ReceiptMatch(change, [each for each in checks if each and each.command], failures)
 
-    def _mismatch(self, commit: Commit, name: ChangeName) -> Status | Fault:
+    def _explain_mismatch(self, commit: RawCommit, name: ChangeName) -> UnverifiedStatus | AuditFailure:
         signed = [change for each in self._by_name[name] for change in each.content.changes]
         if not signed:
-            return Status.RECEIPT_NOT_FOUND
-        own = self._fingerprints.get((commit.id,))
-        if own and any(each.id == own.id for each in signed):
-            return Fault(
-                commit.id, FaultCode.ALTERED, f"the receipt of task {name.task} was changed after it was signed"
+            return UnverifiedStatus.RECEIPT_NOT_FOUND
+        fingerprint = self._fingerprints.get((commit.id,))
+        if fingerprint and any(each.id == fingerprint.id for each in signed):
+            return AuditFailure(
+                commit.id, AuditFailureCode.ALTERED, f"the receipt of task {name.task} was changed after it was signed"
             )
-        if own is None or all(each.lines != own.lines for each in signed):
+        if fingerprint is None or all(each.lines != fingerprint.lines for each in signed):
             what = "other lines, files or modes"
-        elif any(each.old_files == own.old_files for each in signed):  # so no rebase has altered the context
+        elif any(each.old_files == fingerprint.old_files for each in signed):  # so no rebase has altered the context
             what = "the same lines in another place"
         else:
-            return Status.CONTEXT_DIFFERS
+            return UnverifiedStatus.CONTEXT_DIFFERS
         line = "its receipt" if commit.has_receipt else f"the trailer {CHANGE_TRAILER}"
         advice = f"if that is your own edit, make it a separate commit, or remove {line}"
-        return Fault(commit.id, FaultCode.ALTERED, f"names task {name.task}, but changes {what}; {advice}")
+        return AuditFailure(
+            commit.id, AuditFailureCode.ALTERED, f"names task {name.task}, but changes {what}; {advice}"
+        )
 
 
-def with_checks(matches: Iterable[Match], commits: Mapping[str, Commit]) -> Iterator[Change]:
-    """Each change with the nearest commit that has a tree which one of its checks passed. Children come first."""
+def attach_checks(matches: Iterable[ReceiptMatch], commits: Mapping[str, RawCommit]) -> Iterator[AuditedChange]:
+    """Yield each change with the nearest commit whose tree has passed one of its checks.
+
+    ``matches`` must list children before their parents.
+    """
     later: dict[str, dict[str, str]] = {}
     for change, checks, _ in matches:
         commands = {each.tree: each.command for each in checks}

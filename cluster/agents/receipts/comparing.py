@@ -1,7 +1,7 @@
-"""Asks git what an audit must know beyond the commits: their changes, and whether merges are git's own.
+"""Reads from git what an audit needs besides the commits: their changes, and whether merges have extra edits.
 
-Merges are repeated in a temporary repository that borrows the objects. So the audited one stays as it is, and none of
-its settings or merge drivers can make a merge look clean.
+Merges are repeated in a temporary repository that borrows the objects. So the audited repository stays as it is, and
+none of its settings or merge drivers can make a merge look clean.
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ from tempfile import TemporaryDirectory
 
 from cluster.agents.git.change_id import ChangeFingerprint, CommitPair, compute_fingerprints, compute_path_hashes
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.receipts.audit import Comparison, History, outside_submissions
+from cluster.agents.receipts.audit import AuditedHistory, RepositoryFacts, find_commits_outside_submissions
 from cluster.agents.receipts.change_format import StoredReceipt
-from cluster.agents.receipts.changes import Series, Status, series_ending_at
-from cluster.agents.receipts.format import Commit
-from cluster.agents.receipts.history import AS_STORED
+from cluster.agents.receipts.changes import CommitSeries, UnverifiedStatus, list_series_ending_at
+from cluster.agents.receipts.format import RawCommit
+from cluster.agents.receipts.history import RAW_OBJECT_VARIABLES
 from cluster.agents.receipts.store import ReceiptStore
 
 MERGES_MAX = 500
-"""How many merges are repeated, unless all are asked for. A project's history may have tens of thousands."""
+"""How many merges are repeated, unless the user asks for all. A project's history may have tens of thousands."""
 _NO_SETTINGS = {
     "GIT_ATTR_NOSYSTEM": "1",
     "GIT_CONFIG_COUNT": "0",
@@ -32,44 +32,47 @@ _NO_SETTINGS = {
 }
 
 
-async def compare(folder: Path, history: History, *, all_merges: bool) -> Comparison:
-    """Compare the commits outside submissions with the stored receipts, with git's merges and with HEAD.
+async def read_repository_facts(folder: Path, history: AuditedHistory, *, all_merges: bool) -> RepositoryFacts:
+    """Read the stored receipts, and compare the commits outside submissions with them, git's merges and HEAD.
 
     Raises:
         GitError: git failed.
     """
-    git, outside = Git(folder, variables=AS_STORED), outside_submissions(history) - {*history.cut}
+    git, outside = (
+        Git(folder, variables=RAW_OBJECT_VARIABLES),
+        find_commits_outside_submissions(history) - {*history.cut},
+    )
     commits = {name: each for name, each in history.commits.items() if name in outside}
     stored = await ReceiptStore(folder).read()
     merges = [each for each in commits.values() if len(each.parents) > 1 and not each.has_receipt]
     without = [*history.excluded, *filter(None, [await git.resolve("HEAD")])]
-    return Comparison(
+    return RepositoryFacts(
         stored,
-        await _fingerprints(git, commits, stored) if stored else {},
+        await _compute_likely_fingerprints(git, commits, stored) if stored else {},
         await _repeat_merges(git, merges if all_merges else merges[:MERGES_MAX]) if merges else {},
         frozenset((await git("rev-list", *history.tips, "--not", *without, "--")).split()),
     )
 
 
-async def _fingerprints(
-    git: Git, commits: dict[str, Commit], stored: Sequence[StoredReceipt]
-) -> dict[Series, ChangeFingerprint]:
-    def pairs(some: Sequence[Series]) -> list[CommitPair]:
+async def _compute_likely_fingerprints(
+    git: Git, commits: dict[str, RawCommit], stored: Sequence[StoredReceipt]
+) -> dict[CommitSeries, ChangeFingerprint]:
+    def pairs(some: Sequence[CommitSeries]) -> list[CommitPair]:
         return [(commits[each[0]].parents[0], each[-1]) for each in some]
 
-    known = {change.paths for each in stored for change in each.content.changes}
-    series = [each for commit in commits.values() for each in series_ending_at(commit, commits)]
+    receipt_paths = {change.paths for each in stored for change in each.content.changes}
+    series = [each for commit in commits.values() for each in list_series_ending_at(commit, commits)]
     likely = [
         each
         for each, paths in zip(series, await compute_path_hashes(git, pairs(series)), strict=True)
-        if paths in known
+        if paths in receipt_paths
     ]
     return dict(zip(likely, await compute_fingerprints(git, pairs(likely)), strict=True))
 
 
-async def _repeat_merges(source: Git, merges: Sequence[Commit]) -> dict[str, Status]:
-    words = ("--show-object-format", "--path-format=absolute", "--git-path", "objects", "--git-path", "shallow")
-    form, objects, shallow = (await source("rev-parse", *words)).split("\n")
+async def _repeat_merges(source: Git, merges: Sequence[RawCommit]) -> dict[str, UnverifiedStatus]:
+    arguments = ("--show-object-format", "--path-format=absolute", "--git-path", "objects", "--git-path", "shallow")
+    form, objects, shallow = (await source("rev-parse", *arguments)).split("\n")
     with TemporaryDirectory() as name:
         git = Git(Path(name), variables={**_NO_SETTINGS, "XDG_CONFIG_HOME": name})
         await git("init", "--quiet", "--bare", "--template=", f"--object-format={form}")
@@ -78,18 +81,22 @@ async def _repeat_merges(source: Git, merges: Sequence[Commit]) -> dict[str, Sta
         if is_shallow := Path(shallow).exists():
             shutil.copy(shallow, git.folder / "shallow")
         options = () if is_shallow else ("--allow-unrelated-histories",)
-        return {each.id: await _repeat(git, each, options) for each in merges}
+        return {each.id: await _repeat_merge(git, each, options) for each in merges}
 
 
-async def _repeat(git: Git, merge: Commit, options: Sequence[str]) -> Status:
+async def _repeat_merge(git: Git, merge: RawCommit, options: Sequence[str]) -> UnverifiedStatus:
     async def is_same(attributes: bytes) -> bool:
         (git.folder / "info" / "attributes").write_bytes(attributes)
         return await git.run_test("merge-tree", "--write-tree", *options, *merge.parents) == (True, merge.tree)
 
     try:
         if await is_same(b""):
-            return Status.CLEAN_MERGE
+            return UnverifiedStatus.CLEAN_MERGE
         file = await git.resolve(f"{merge.parents[0]}:.gitattributes")  # it may name git's own driver `union`
-        return Status.CLEAN_MERGE if file and await is_same(*await git.read_blobs([file])) else Status.CHANGED_MERGE
+        return (
+            UnverifiedStatus.CLEAN_MERGE
+            if file and await is_same(*await git.read_blobs([file]))
+            else UnverifiedStatus.CHANGED_MERGE
+        )
     except GitError:  # git is older than 2.38, there are more than two parents, or objects are missing
-        return Status.MERGE_NOT_COMPARED
+        return UnverifiedStatus.MERGE_NOT_COMPARED

@@ -1,7 +1,8 @@
-"""The findings and test runs of a submission, as a trailer of its merge commit. Pure.
+"""Stores the findings and test runs of a submission in a trailer of its merge commit. This module is pure.
 
-It stands directly before the receipt, whose signature covers the whole message, so every release verifies the commit.
-Names of tests and files are an agent's text. In base64, no forge or terminal acts on them.
+The trailer comes directly before the receipt, whose signature covers the whole message, so every release can verify the
+commit. The names of tests and files come from an agent. They are encoded in base64, so that no forge or terminal acts
+on them.
 """
 
 from __future__ import annotations
@@ -21,31 +22,33 @@ _LINE = re.compile(rf"\n{_EVIDENCE}: (\S+)\n{TRAILER}:".encode())
 _decoder = msgspec.msgpack.Decoder(tuple[list[tuple[str, tuple[str, ...], Count]], list[tuple[str, str, Count | None]]])
 
 
-class _Finding(Finding, frozen=True, rename="lower"):
-    """With the lower-case names that the audit's JSON has."""
+class _AuditFinding(Finding, frozen=True, rename="lower"):
+    """A finding with the lower-case field names that the audit's JSON output uses."""
 
     kind: str
     subjects: tuple[str, ...]
     more: int
 
 
-class _Run(EvidenceRun, frozen=True, rename="lower", omit_defaults=True):
-    """With the lower-case names that the audit's JSON has, and without the members that receipts do not keep."""
+class _AuditRun(EvidenceRun, frozen=True, rename="lower", omit_defaults=True):
+    """A test run with the lower-case field names of the audit's JSON output, and only the fields that
+    receipts store.
+    """
 
     kind: str
     outcome: str
     tests_passed: int | None
 
 
-class Evidence(NamedTuple):
-    """What a worker has reported with its submission."""
+class ReceiptEvidence(NamedTuple):
+    """The findings and test runs that a worker has reported with its submission."""
 
     findings: tuple[Finding, ...] = ()
     runs: tuple[EvidenceRun, ...] = ()
 
 
-def with_evidence(text: str, evidence: Evidence) -> str:
-    """``text``, which ends with trailers, and one more for the evidence if there is any."""
+def append_evidence(text: str, evidence: ReceiptEvidence) -> str:
+    """Append the evidence as a trailer to ``text``, which must end with trailers. Append nothing if it is empty."""
     findings = [(each.kind, each.subjects, each.more) for each in evidence.findings]
     runs = [(each.kind, each.outcome, each.tests_passed) for each in evidence.runs]
     if not findings and not runs:
@@ -53,16 +56,16 @@ def with_evidence(text: str, evidence: Evidence) -> str:
     return f"{text}\n{_EVIDENCE}: {base64.b64encode(msgspec.msgpack.encode((findings, runs))).decode()}"
 
 
-def parse_evidence(message: bytes) -> Evidence:
-    """The evidence in the message of a merge.
+def parse_evidence(message: bytes) -> ReceiptEvidence:
+    """Return the evidence from the message of a merge commit.
 
     Raises:
-        Malformed: it is damaged.
+        Malformed: the trailer is damaged.
     """
     if not (line := _LINE.search(message)):
-        return Evidence()
+        return ReceiptEvidence()
     try:
         findings, runs = _decoder.decode(base64.b64decode(line[1], validate=True))
     except (*UNREADABLE, ValueError):
         raise Malformed("the findings of the receipt are damaged") from None
-    return Evidence(tuple(_Finding(*each) for each in findings), tuple(_Run(*each) for each in runs))
+    return ReceiptEvidence(tuple(_AuditFinding(*each) for each in findings), tuple(_AuditRun(*each) for each in runs))

@@ -1,13 +1,14 @@
-"""A receipt, and how it is written into a commit message and read back. Pure.
+"""Defines the receipt of a merge, writes it into a commit message, and reads it back. This module is pure.
 
 The last line of the message is ``Swoosh-Receipt: v1 BODY SIGNATURE``. The signature covers the commit's tree, its
 parents and the whole message before the signature, so the body repeats none of these. The body is MessagePack with
-arrays in a fixed order, which takes half the room of JSON in `git log`.
+arrays in a fixed order, which takes half as much space in `git log` as JSON would.
 
-In version 1, the submitted commit is the last parent. Version 2 is written only for a change that was carried to
-another base, and its body also names the submitted commit.
+In version 1, the submitted commit is the last parent. Version 2 is written only for a change that was rebased, and its
+body also names the submitted commit.
 
-Both are in users' histories for good: never change the members below or their order. Add a version instead.
+Both versions are stored permanently in users' histories: never change the fields below or their order. Add a version
+instead.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from swoosh.errors import UNREADABLE, Malformed
 from swoosh.hashing import preimage
 from swoosh.signing import SIGNATURE_BYTES
 
-TRAILER, VERSION, CARRIED_VERSION = "Swoosh-Receipt", "v1", "v2"
+TRAILER, VERSION, REBASED_VERSION = "Swoosh-Receipt", "v1", "v2"
 KEY_BYTES = 32
 _ANY_RECEIPT = re.compile(rb"^%b[ \t]*:" % TRAILER.encode(), re.IGNORECASE | re.MULTILINE)
 _LINE = re.compile(rb"%b: (\w{1,8}) ([A-Za-z0-9+/=]+) ([A-Za-z0-9+/=]+)\n" % TRAILER.encode())
@@ -34,52 +35,58 @@ Index = Count
 """A position in ``Receipt.identities``."""
 
 
-class _Part(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """Base of the parts of a receipt."""
+class _ReceiptPart(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """The base class of a receipt's parts, which are encoded as arrays."""
 
 
-class Certificate(_Part, frozen=True):
-    """The issuer's signature on a key's name, roles and projects: ``swoosh.statements.identity``."""
+class ReceiptCertificate(_ReceiptPart, frozen=True):
+    """An issuer's signature on a key's name, roles and projects. See ``swoosh.statements.identity``."""
 
     issuer: Index
     signature: bytes
 
 
-class Identity(_Part, frozen=True):
-    """Somebody whom a receipt names. ``key`` is empty for an agent without one, which a node has reported."""
+class ReceiptIdentity(_ReceiptPart, frozen=True):
+    """A person, agent or merger that a receipt names.
+
+    ``key`` is empty for an agent that has no key, and whose work a node has reported.
+    """
 
     key: bytes
     name: str
     roles: tuple[str, ...]
     projects: tuple[str, ...]
-    certificates: tuple[Certificate, ...] = ()
+    certificates: tuple[ReceiptCertificate, ...] = ()
 
     @property
     def principal(self) -> str:
-        """What the cluster calls it."""
+        """The name by which the cluster knows this identity: its public key, or its name if it has no key."""
         return principal.name_of(self.key) if self.key else self.name
 
 
-class Submission(_Part, frozen=True):
-    """Who submitted the commit. Without a ``signature``, only the merger vouches for that."""
+class ReceiptSubmission(_ReceiptPart, frozen=True):
+    """The identity that submitted the commit. Without its ``signature``, only the merger vouches for that."""
 
     identity: Index
     signature: bytes
 
 
-class Approval(_Part, frozen=True):
-    """Who approved the submission, and the hash of their reason. ``signature`` is as in ``Submission``."""
+class ReceiptApproval(_ReceiptPart, frozen=True):
+    """An identity that approved the submission, and the hash of its reason.
+
+    Without the ``signature``, only the merger vouches for the approval.
+    """
 
     identity: Index
     reason_hash: bytes
     signature: bytes
 
 
-class BatchCheck(_Part, frozen=True):
-    """The check of a batch of ``size`` merges. It ran on ``tree``, which the last of them has.
+class BatchCheck(_ReceiptPart, frozen=True):
+    """The check of a batch of ``size`` merges. It ran on ``tree``, which is the tree of the last merge.
 
-    ``number`` is its number in the project's log. The commands have no secrets; ``command`` is empty if the project has
-    no check.
+    ``number`` is the check's number in the project's log. Secrets are removed from the commands. ``command`` is empty
+    if the project has no check.
     """
 
     number: Count
@@ -91,27 +98,28 @@ class BatchCheck(_Part, frozen=True):
     size: Count
 
 
-class Receipt(_Part, frozen=True):
-    """What a merger states about one merge. The first of ``identities`` is the merger.
+class Receipt(_ReceiptPart, frozen=True):
+    """A merger's statement about one merge: who wrote, approved and checked the work.
 
-    ``position`` is the merge's place in its batch, from 1. ``required`` approvals were needed to accept the task.
-    ``required_at_merge`` is the rule when it was merged, which is higher if it was raised in between.
+    The first of ``identities`` is the merger. ``position`` is the merge's position in its batch, counted from 1.
+    ``required`` is the number of approvals that were needed to accept the task. ``required_at_merge`` is the number
+    that the rules required at the time of the merge, which is higher if it was raised in between.
     """
 
     project: str
     task: str
-    identities: tuple[Identity, ...]
+    identities: tuple[ReceiptIdentity, ...]
     authors: tuple[Index, ...]
-    submission: Submission
-    approvals: tuple[Approval, ...]
+    submission: ReceiptSubmission
+    approvals: tuple[ReceiptApproval, ...]
     required: Count
     required_at_merge: Count
     check: BatchCheck
     position: Count
 
 
-class Commit(NamedTuple):
-    """A git commit as it is stored, whatever grafts and replace refs say."""
+class RawCommit(NamedTuple):
+    """A git commit as it is stored, unaffected by grafts and replace refs."""
 
     id: str
     tree: str
@@ -126,8 +134,8 @@ class Commit(NamedTuple):
         return _ANY_RECEIPT.search(self.message) is not None
 
 
-class Signed(NamedTuple):
-    """A receipt as it was read, with the bytes that its signature must cover, and the commit that was submitted."""
+class ParsedReceipt(NamedTuple):
+    """A parsed receipt, with its signature, the bytes that the signature must cover, and the submitted commit."""
 
     receipt: Receipt
     covered: bytes
@@ -136,10 +144,10 @@ class Signed(NamedTuple):
 
 
 _decoder = msgspec.msgpack.Decoder(Receipt)
-_carried_decoder = msgspec.msgpack.Decoder(tuple[Receipt, bytes])
+_rebased_decoder = msgspec.msgpack.Decoder(tuple[Receipt, bytes])
 
 
-def with_receipt(
+def append_receipt(
     text: str,
     receipt: Receipt,
     tree: str,
@@ -148,26 +156,26 @@ def with_receipt(
     *,
     submission: str | None = None,
 ) -> str:
-    """The message of a merge commit: ``text``, which ends with trailers, and the receipt. ``sign`` returns hex.
+    """Sign a receipt and append it to ``text``, which must end with trailers. Return the whole commit message.
 
-    ``submission`` is the submitted commit; by default, the last parent.
+    ``sign`` returns the signature in hex. ``submission`` is the submitted commit, which defaults to the last parent.
     """
     version, body = VERSION, msgspec.msgpack.encode(receipt)
     if submission and submission != parents[-1]:
-        version, body = CARRIED_VERSION, msgspec.msgpack.encode((receipt, bytes.fromhex(submission)))
+        version, body = REBASED_VERSION, msgspec.msgpack.encode((receipt, bytes.fromhex(submission)))
     start = f"{text}\n{TRAILER}: {version} {base64.b64encode(body).decode()} "
-    signature = bytes.fromhex(sign(_covered(tree, parents, start.encode())))
+    signature = bytes.fromhex(sign(_signed_bytes(tree, parents, start.encode())))
     return f"{start}{base64.b64encode(signature).decode()}\n"
 
 
-def parse_commit(commit_id: str, data: bytes) -> Commit:
-    """The commit whose object is ``data``, as `git cat-file commit` prints it.
+def parse_commit(commit_id: str, data: bytes) -> RawCommit:
+    """Parse a commit object, as `git cat-file commit` prints it.
 
-    Git takes the tree from the first line, and the parents from the lines directly after it. So does this function,
-    since a line further down could otherwise show it another commit than git sees.
+    Like git, this takes the tree from the first line, and the parents from the lines directly after it. Otherwise a
+    line further down could make it see a different commit than git does.
 
     Raises:
-        Malformed: it is no commit.
+        Malformed: the data is not a commit.
     """
     head, _, message = data.partition(b"\n\n")
     first, *lines = head.decode(errors="replace").split("\n")
@@ -182,47 +190,51 @@ def parse_commit(commit_id: str, data: bytes) -> Commit:
         next((line for line in lines if line.startswith(role)), "").partition("<")[2].partition(">")[0]
         for role in ("committer ", "author ")
     )
-    return Commit(commit_id, first.removeprefix("tree "), tuple(parents), committer, message, author)
+    return RawCommit(commit_id, first.removeprefix("tree "), tuple(parents), committer, message, author)
 
 
-def receipt_line(message: bytes) -> bytes | None:
-    """The first receipt in a message, wherever it stands."""
-    found = _LINE.search(message)
-    return found[0] if found else None
+def find_receipt_line(message: bytes) -> bytes | None:
+    """Return the first receipt line in a commit message, wherever it is, or None if there is none."""
+    match = _LINE.search(message)
+    return match[0] if match else None
 
 
-def parse_receipt(commit: Commit) -> Signed:
-    """The receipt of a commit. No signature is verified here.
+def parse_receipt(commit: RawCommit) -> ParsedReceipt:
+    """Parse the receipt in a commit's message, without verifying any signature.
 
     Raises:
-        Malformed: it has none in the right form; the text says what is wrong.
+        Malformed: the commit has no well-formed receipt. The message says what is wrong.
     """
-    found = _ANY_RECEIPT.search(commit.message)
-    line = found and _LINE.fullmatch(commit.message, found.start())
+    match = _ANY_RECEIPT.search(commit.message)
+    line = match and _LINE.fullmatch(commit.message, match.start())
     if not line:
         raise Malformed("the receipt is damaged, or is not the last line of the message")
-    if (version := line[1].decode()) not in (VERSION, CARRIED_VERSION):
+    if (version := line[1].decode()) not in (VERSION, REBASED_VERSION):
         raise Malformed(f"the receipt has the format {version}, which needs a newer version of SWOOSH")
     try:
         body, signature = (base64.b64decode(each, validate=True) for each in (line[2], line[3]))
-        receipt, named = (_decoder.decode(body), b"") if version == VERSION else _carried_decoder.decode(body)
+        receipt, named = (_decoder.decode(body), b"") if version == VERSION else _rebased_decoder.decode(body)
     except (*UNREADABLE, ValueError):
         raise Malformed("the receipt is damaged") from None
-    if len(signature) != SIGNATURE_BYTES or base64.b64encode(signature) != line[3] or not _is_consistent(receipt):
+    if (
+        len(signature) != SIGNATURE_BYTES
+        or base64.b64encode(signature) != line[3]
+        or not _is_receipt_consistent(receipt)
+    ):
         raise Malformed("the receipt is damaged")
     if len(commit.parents) not in (1, 2):
         raise Malformed(f"a merge with a receipt has one or two parents, and this commit has {len(commit.parents)}")
-    covered = _covered(commit.tree, commit.parents, commit.message[: line.start(3)])
-    return Signed(receipt, covered, signature, named.hex() or commit.parents[-1])
+    covered = _signed_bytes(commit.tree, commit.parents, commit.message[: line.start(3)])
+    return ParsedReceipt(receipt, covered, signature, named.hex() or commit.parents[-1])
 
 
-def _covered(tree: str, parents: Sequence[str], message: bytes) -> bytes:
+def _signed_bytes(tree: str, parents: Sequence[str], message: bytes) -> bytes:
     head = "".join([f"tree {tree}\n", *(f"parent {each}\n" for each in parents), "\n"])
     return preimage("receipt", head.encode() + message)
 
 
-def are_consistent(identities: Sequence[Identity]) -> bool:
-    """Whether there is a signer, every issuer and key is valid, and no key is listed twice."""
+def are_identities_consistent(identities: Sequence[ReceiptIdentity]) -> bool:
+    """Return whether there is a signer, every issuer and key is valid, and no key is listed twice."""
     issuers = [certificate.issuer for each in identities for certificate in each.certificates]
     return (
         max(issuers, default=0) < len(identities)
@@ -231,11 +243,11 @@ def are_consistent(identities: Sequence[Identity]) -> bool:
     )
 
 
-def _is_consistent(receipt: Receipt) -> bool:
-    """Whether every index is valid, and nobody is listed twice, which would let them count twice."""
+def _is_receipt_consistent(receipt: Receipt) -> bool:
+    """Return whether every index in a receipt is valid, and nobody is listed twice and so could count twice."""
     approvers = [each.identity for each in receipt.approvals]
     return (
-        are_consistent(receipt.identities)
+        are_identities_consistent(receipt.identities)
         and max(0, *receipt.authors, *approvers, receipt.submission.identity) < len(receipt.identities)
         and len(set(approvers)) == len(approvers)
         and receipt.submission.identity in receipt.authors

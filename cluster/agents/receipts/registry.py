@@ -1,8 +1,8 @@
-"""The cluster's identities, and the certificates that vouch for them in receipts.
+"""Reads and registers the cluster's identities, with the certificates that vouch for them in receipts.
 
-A certificate is a signature on a key's name, roles and projects, by whoever registers the key. It is sent as evidence
-with that step, and read back from the WAL of ``@cluster``. The WAL is never pruned and survives a restore, and nodes of
-every release keep evidence. The proposal's own signature would not do: the WAL lacks it.
+A certificate is a signature on a key's name, roles and projects, made by whoever registers the key. It is sent as
+evidence with that step, and read back from the WAL of ``@cluster``. The WAL is never pruned and survives a restore, and
+nodes of every release store evidence. The proposal's own signature cannot serve, because the WAL lacks it.
 """
 
 from __future__ import annotations
@@ -25,55 +25,59 @@ _ADDRESS = "ucxl://admin:admin@swoosh:certificate/{newest}/{key}/{signature}"
 _CERTIFICATE = re.compile(_ADDRESS.format(newest="[^/]+", key="([0-9a-f]{64})", signature="([0-9a-f]{128})"))
 
 
-async def register(client: Client, key: str, identity: Identity, propose: Callable[..., Awaitable[Outcome]]) -> Outcome:
-    """Register a key with the client's certificate for it. ``propose`` takes the step, as ``Client.propose`` does."""
-    step = partial(propose, "IDENTITY_ADDED", inputs=_inputs(key, identity))
-    return await with_certificate(client, key, identity, step)
+async def register_identity(
+    client: Client, key: str, identity: Identity, propose: Callable[..., Awaitable[Outcome]]
+) -> Outcome:
+    """Register a key, with a certificate that the client signs. ``propose`` works like ``Client.propose``."""
+    step = partial(propose, "IDENTITY_ADDED", inputs=_registration_inputs(key, identity))
+    return await propose_with_certificate(client, key, identity, step)
 
 
-def registration(client: Client, key: str, identity: Identity) -> dict[str, Any]:
-    """The ``inputs`` and ``evidence`` of an IDENTITY_ADDED, with the client's certificate for the key."""
-    return {"inputs": _inputs(key, identity), "evidence": _certificate(client, key, identity)}
+def build_registration(client: Client, key: str, identity: Identity) -> dict[str, Any]:
+    """Return the ``inputs`` and ``evidence`` for IDENTITY_ADDED, including the client's certificate for the key."""
+    return {"inputs": _registration_inputs(key, identity), "evidence": _sign_certificate(client, key, identity)}
 
 
-def _inputs(key: str, identity: Identity) -> dict[str, Any]:
+def _registration_inputs(key: str, identity: Identity) -> dict[str, Any]:
     return {"principal": key, "name": identity.name, "roles": identity.roles, "projects": identity.projects}
 
 
-async def with_certificate(
+async def propose_with_certificate(
     client: Client, key: str, identity: Identity, step: Callable[..., Awaitable[Outcome]]
 ) -> Outcome:
-    """Take a step of ``@cluster`` that gives a key this identity, with the client's certificate as its evidence.
+    """Propose a step of ``@cluster`` that gives a key this identity, with the client's certificate as evidence.
 
-    A cluster may insist on one of two grammars for evidence. Reading which one could need a token, so both are tried.
+    A cluster may require either of two grammars for evidence. Reading which one could need a token, so both are tried.
     """
-    outcome = await step(project=CLUSTER, evidence=_certificate(client, key, identity))
+    outcome = await step(project=CLUSTER, evidence=_sign_certificate(client, key, identity))
     if isinstance(outcome, Refused) and outcome.code == Code.MALFORMED:
-        return await step(project=CLUSTER, evidence=_certificate(client, key, identity, Grammar.RUST))
+        return await step(project=CLUSTER, evidence=_sign_certificate(client, key, identity, Grammar.RUST))
     return outcome
 
 
-def _certificate(client: Client, key: str, identity: Identity, grammar: Grammar = Grammar.GO) -> list[str]:
-    """The client's certificate for a key, as the evidence of a step."""
+def _sign_certificate(client: Client, key: str, identity: Identity, grammar: Grammar = Grammar.GO) -> list[str]:
+    """Sign a certificate for a key, and return it as the evidence of a step."""
     raw = principal.key_of(key)
     if raw is None:
         return []  # the cluster refuses the step, and says why
-    signature = client.sign_statement(_statement(principal.name_of(raw), identity))
+    signature = client.sign_statement(_identity_statement(principal.name_of(raw), identity))
     return [_ADDRESS.format(newest="^^" if grammar is Grammar.RUST else "*^", key=raw.hex(), signature=signature)]
 
 
 async def read_identities(client: Client) -> dict[str, Identity]:
-    """All registered keys by principal, revoked ones too."""
+    """Read all registered identities by principal, including revoked ones."""
     state = await client.state(CLUSTER, projection=["Identities"])
     return msgspec.convert(state.projection["Identities"]["Entries"] if state else {}, dict[str, Identity])
 
 
-class Registry:
-    """A copy of the identities and their certificates. While ``@cluster`` stays the same, a refresh is one small read.
+class IdentityCache:
+    """A local copy of the cluster's identities and their certificates.
+
+    While ``@cluster`` is unchanged, a refresh takes one small read.
 
     Attributes:
-        identities: by principal, revoked ones too.
-        state_hash: that of ``@cluster`` when they were read.
+        identities: the identities by principal, including revoked ones.
+        state_hash: the state hash of ``@cluster`` when they were read.
     """
 
     def __init__(self, client: Client) -> None:
@@ -81,15 +85,15 @@ class Registry:
         self.identities: Mapping[str, Identity] = {}
         self.state_hash = ""
         self._signatures: dict[str, dict[tuple[str, str], None]] = {}
-        """Issuer and signature of all certificates that a key has ever got, oldest first."""
+        """The issuer and signature of every certificate that each key has ever received, oldest first."""
         self._valid: dict[str, dict[str, str]] = {}
         self._cluster_id, self._next_record = "", 1
 
     async def refresh(self) -> None:
-        """Read what has changed.
+        """Read the identities and certificates again if they have changed.
 
         Raises:
-            Unavailable: no node answered in time.
+            Unavailable: no node responded in time.
         """
         head = await self._client.state(CLUSTER, projection=["HLCLast"]) if self.state_hash else None
         if head is not None and head.state_hash == self.state_hash:
@@ -102,13 +106,15 @@ class Registry:
             self.state_hash, self._valid = state.state_hash, {}
 
     def name(self, key: str) -> str:
-        """The name under which a key is registered, or else the key."""
+        """Return the name under which a key is registered, or the key itself if it is not registered."""
         return self.identities[key].name if key in self.identities else key
 
     def certificates(self, key: str) -> Mapping[str, str]:
-        """{issuer: signature} of the certificates that others have given a key for its present name and roles."""
+        """Return {issuer: signature} for the valid certificates that others have signed for a key's current
+        identity.
+        """
         if key not in self._valid and key in self.identities:
-            statement = _statement(key, self.identities[key])
+            statement = _identity_statement(key, self.identities[key])
             self._valid[key] = {
                 issuer: signature
                 for issuer, signature in self._signatures.get(key, ())
@@ -117,20 +123,23 @@ class Registry:
         return self._valid.get(key, {})
 
     async def _read_certificates(self) -> None:
-        """Read the new records. A cluster that was restored meanwhile may have other ones under the known numbers."""
+        """Read the certificates from the new records of ``@cluster``.
+
+        Start over if the cluster was restored meanwhile, since the same numbers may then belong to other records.
+        """
         cluster_id = (await self._client.health())["cluster_id"]
         if cluster_id != self._cluster_id:
             self._cluster_id, self._next_record = cluster_id, 1
         try:
             async for record in self._client.wal(CLUSTER, start=self._next_record):
                 self._next_record = record["seq"] + 1
-                for found in filter(None, map(_CERTIFICATE.fullmatch, record["evidence"])):
-                    self._signatures.setdefault(principal.CANONICAL + found[1], {})[record["signer"], found[2]] = None
+                for match in filter(None, map(_CERTIFICATE.fullmatch, record["evidence"])):
+                    self._signatures.setdefault(principal.CANONICAL + match[1], {})[record["signer"], match[2]] = None
         except Unavailable:
             raise
         except ClientError:
-            return  # a proxy may not pass the route on; merging must go on without certificates
+            return  # a proxy may block this route; merging must continue without certificates
 
 
-def _statement(key: str, identity: Identity) -> bytes:
+def _identity_statement(key: str, identity: Identity) -> bytes:
     return statements.identity(key, identity.name, identity.roles, identity.projects)

@@ -1,7 +1,7 @@
-"""The git ref with the receipts of changes, and how clones exchange it.
+"""Stores the receipts of changes on a git ref, and exchanges them with remotes.
 
-Each receipt is a file that is named after its hash. So two copies of the ref never conflict: their merge has the files
-of both. Nothing is trusted because it is stored here.
+Each receipt is a file that is named after its hash. So two copies of the ref never conflict, and their merge has the
+files of both. Being stored here does not make a receipt trusted.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from cluster.agents.git.branches import Branches
 from cluster.agents.git.change_id import compute_fingerprints
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, Git, GitError, author_variables
 from cluster.agents.git.remote import RefUpdate
-from cluster.agents.receipts.change_format import Sign, StoredReceipt, parse_stored, signed_receipt
+from cluster.agents.receipts.change_format import Sign, StoredReceipt, parse_change_receipt, sign_change_receipt
 from cluster.agents.receipts.format import parse_receipt
 from cluster.agents.receipts.history import read_commits
 from swoosh.errors import Malformed
@@ -26,22 +26,22 @@ _FILE_BYTES_MAX = 1 << 20
 
 
 class ReceiptStore:
-    """The receipts of one repository. Every method may raise ``GitError``."""
+    """Stores the receipts of changes in one repository. Every method may raise ``GitError``."""
 
     def __init__(self, repository: Path) -> None:
         self._repository = repository
         self._git: Git = Branches(repository).git.with_variables(**author_variables(MERGER_NAME))
 
     async def read(self) -> list[StoredReceipt]:
-        """All receipts. A file that cannot be read is left out, so its change counts as not verified."""
-        tip, found = await self._git.resolve(RECEIPTS_REF), []
-        for data in await self._git.read_blobs(await self._files(tip)) if tip else ():
+        """Return all stored receipts. Skip a file that cannot be parsed, so that its change counts as not verified."""
+        tip, receipts = await self._git.resolve(RECEIPTS_REF), []
+        for data in await self._git.read_blobs(await self._list_blobs(tip)) if tip else ():
             with suppress(Malformed):
-                found.append(parse_stored(data))
-        return found
+                receipts.append(parse_change_receipt(data))
+        return receipts
 
     async def add(self, receipts: Sequence[bytes], merged: str | None = None) -> None:
-        """Store these files. ``merged`` is the commit of another clone from which they come."""
+        """Store these receipt files. If they come from another clone, ``merged`` is the commit that has them there."""
         files = "".join(map(_import_command, receipts))
         for tries_left in reversed(range(_TRIES)):
             tip = await self._git.resolve(RECEIPTS_REF)
@@ -57,41 +57,41 @@ class ReceiptStore:
                 return
 
     async def add_merges(self, commits: Sequence[str], sign: Sign) -> None:
-        """Store the changes of a merger's own commits, each as it was submitted and as it was merged."""
+        """Store receipts for a merger's merge commits, covering each change both as submitted and as merged."""
         read = await read_commits(self._git, commits)
         merges = [each for each in read.values() if each.has_receipt and len(each.parents) > 1]
         branches, pairs = Branches(self._repository), []
         for merge in merges:
             onto, work = merge.parents
             pairs += [(onto, merge.id), (await branches.merge_base(onto, work), work)]
-        found = await compute_fingerprints(self._git, pairs)
+        fingerprints = await compute_fingerprints(self._git, pairs)
         receipts = [
-            signed_receipt(merge, changes, parse_receipt(merge).receipt.identities, sign)
-            for merge, *changes in zip(merges, found[::2], found[1::2], strict=True)
+            sign_change_receipt(merge, changes, parse_receipt(merge).receipt.identities, sign)
+            for merge, *changes in zip(merges, fingerprints[::2], fingerprints[1::2], strict=True)
         ]
         if receipts:
             await self.add(receipts)
 
     async def count(self) -> int:
-        """How many receipts there are."""
-        return len(await self._files(await self._git.resolve(RECEIPTS_REF)))
+        """Return the number of stored receipts."""
+        return len(await self._list_blobs(await self._git.resolve(RECEIPTS_REF)))
 
     async def fetch(self, remote: str) -> None:
-        """Add the receipts of a remote to those here."""
+        """Fetch a remote's receipts, and add them to the local ones."""
         rows = map(str.split, (await self._git("ls-remote", "--", remote, RECEIPTS_REF)).splitlines())
         theirs = next((commit for commit, ref in rows if ref == RECEIPTS_REF), None)
         ours, branches = await self._git.resolve(RECEIPTS_REF), Branches(self._repository, remote)
         if theirs is None or (ours and await branches.contains(ours, theirs)):
             return
         await branches.fetch(RECEIPTS_REF)
-        own_files, their_files = await self._files(ours), await self._files(theirs)
+        own_files, their_files = await self._list_blobs(ours), await self._list_blobs(theirs)
         if own_files <= their_files:
             await self._git("update-ref", RECEIPTS_REF, theirs, ours or "")
         else:
             await self.add(await self._git.read_blobs(their_files - own_files), theirs)
 
     async def push(self, remote: str) -> None:
-        """Add the receipts here to those of a remote. If it has others, they are fetched first."""
+        """Push the local receipts to a remote. If the remote has other receipts, fetch those first."""
         shared = Branches(self._repository, remote).shared
         await shared.tips(RECEIPTS_REF)  # so that only the new ones are scanned
         for tries_left in reversed(range(_TRIES)):
@@ -106,7 +106,7 @@ class ReceiptStore:
             else:
                 return
 
-    async def _files(self, commit: str | None) -> set[str]:
+    async def _list_blobs(self, commit: str | None) -> set[str]:
         listed = await self._git.read_entries("ls-tree", "-r", "-z", "--long", commit) if commit else []
         rows = (each.partition("\t")[0].split() for each in listed)
         return {blob for _, _, blob, size in rows if size.isdigit() and int(size) <= _FILE_BYTES_MAX}

@@ -1,4 +1,7 @@
-"""The result of an audit as lines for a person. Pure. Text from commits never leaves its line."""
+"""Formats the result of an audit as lines of text for a person. This module is pure.
+
+Text from a commit can never span lines, so it cannot imitate the audit's own output.
+"""
 
 from __future__ import annotations
 
@@ -7,24 +10,28 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from cluster.agents.policy.submissions.findings import READ_FIRST, by_weight, rank, run_sentences, sentence, weight
 from cluster.agents.policy.text import SHORT, listed, short_line
-from cluster.agents.receipts.audit import Audit, Origin, Other
-from cluster.agents.receipts.changes import Change, Status
+from cluster.agents.receipts.audit import AuditResult, CommitOrigin, UnverifiedCommit
+from cluster.agents.receipts.changes import AuditedChange, UnverifiedStatus
 from cluster.agents.receipts.trust import ADMIN, AGENT, MERGING_ROLES, OPERATOR
-from cluster.agents.receipts.verify import Approval, ApprovalKind, Fault, Merge, Party
+from cluster.agents.receipts.verify import ApprovalKind, AuditedApproval, AuditedMerge, AuditFailure, MergeParticipant
 from swoosh.principal import key_of
 
 _OTHERS_SHOWN, _EXCEPTIONS_SHOWN, _FAULTS_SHOWN, _REASON_CHARS = 5, 20, 8, 400
 _UNSIGNED = "not signed: only the merger vouches for it"
 _EXCEPTIONS = {
-    Status.CHANGED_MERGE: "Merges that differ from git's own merge of their parents (see `git show --remerge-diff`)",
-    Status.RECEIPT_NOT_FOUND: "Not verified, because this clone lacks their receipts (try `swoosh receipts fetch`)",
-    Status.CONTEXT_DIFFERS: "Not verified, because the lines around the change differ, as after a rebase",
-    Status.SEVERAL_TASKS: "Not verified, because several tasks are in one commit",
+    UnverifiedStatus.CHANGED_MERGE: (
+        "Merges that differ from git's own merge of their parents (see `git show --remerge-diff`)"
+    ),
+    UnverifiedStatus.RECEIPT_NOT_FOUND: (
+        "Not verified, because this clone lacks their receipts (try `swoosh receipts fetch`)"
+    ),
+    UnverifiedStatus.CONTEXT_DIFFERS: "Not verified, because the lines around the change differ, as after a rebase",
+    UnverifiedStatus.SEVERAL_TASKS: "Not verified, because several tasks are in one commit",
 }
 _ORDINARY = {
-    Status.MERGE_NOT_COMPARED: "Merges that were not compared with git's own merge",
-    Status.NO_RECEIPT: "Other commits",
-    Status.CLEAN_MERGE: "Clean merges, which add nothing to their parents",
+    UnverifiedStatus.MERGE_NOT_COMPARED: "Merges that were not compared with git's own merge",
+    UnverifiedStatus.NO_RECEIPT: "Other commits",
+    UnverifiedStatus.CLEAN_MERGE: "Clean merges, which add nothing to their parents",
 }
 _REMARKS = {
     ApprovalKind.OPERATOR: "operator",
@@ -39,47 +46,49 @@ HOW_TO_TRUST = (
 )
 
 
-def command_line(command: str) -> str:
-    """A command on one line. Its line ends are shown, since they separate commands."""
+def format_command(command: str) -> str:
+    """Return a command as one line. Its line breaks are shown as escapes, since they separate commands."""
     return short_line(command.strip().replace("\n", "\\n").replace("\r", "\\r"))
 
 
-def audit_lines(found: Audit, *, all_others: bool) -> Iterator[str]:
-    """The verdict, then faults and other exceptions, then the other commits, and last each merge and change."""
-    copied = {each.merge.work for each in found.changes if each.verified}
-    merges = [each for each in found.merges if not (each.verified and each.work in copied)]
-    receipts = {each.commit: each for each in merges} | {each.commit: each.merge for each in found.changes}
+def format_audit(result: AuditResult, *, all_others: bool) -> Iterator[str]:
+    """Yield the audit's report: a summary, failures and exceptions, the other commits, and each merge and change."""
+    copied = {each.merge.work for each in result.changes if each.verified}
+    merges = [each for each in result.merges if not (each.verified and each.work in copied)]
+    receipts = {each.commit: each for each in merges} | {each.commit: each.merge for each in result.changes}
     paragraphs: list[Iterable[str]] = [
-        [_verdict(found)],
-        _fault_lines(found.faults),
-        _advice([*found.merges, *(each.merge for each in found.changes)], [each.signer for each in found.changes]),
-        _gaps(found),
-        *_others(found, _EXCEPTIONS, len(found.others) if all_others else _EXCEPTIONS_SHOWN),
-        _doubted(receipts),
-        *_others(found, _ORDINARY, len(found.others) if all_others else _OTHERS_SHOWN),
-        *(_entry(each, each.task, merge_facts(each)) for each in merges),
-        *(_entry(each, each.merge.task, _change_facts(each)) for each in found.changes),
+        [_format_summary(result)],
+        _format_failures(result.faults),
+        _format_trust_advice(
+            [*result.merges, *(each.merge for each in result.changes)], [each.signer for each in result.changes]
+        ),
+        _format_gaps(result),
+        *_format_unverified_groups(result, _EXCEPTIONS, len(result.others) if all_others else _EXCEPTIONS_SHOWN),
+        _format_doubtful_work(receipts),
+        *_format_unverified_groups(result, _ORDINARY, len(result.others) if all_others else _OTHERS_SHOWN),
+        *(_format_entry(each, each.task, describe_merge(each)) for each in merges),
+        *(_format_entry(each, each.merge.task, _describe_change(each)) for each in result.changes),
     ]
     for index, lines in enumerate(filter(None, map(list, paragraphs))):
         yield from ["", *lines] if index else lines
 
 
-def _gaps(found: Audit) -> Iterator[str]:
-    if found.cut:
+def _format_gaps(result: AuditResult) -> Iterator[str]:
+    if result.cut:
         yield (
-            f"This clone is shallow: it lacks the history before {_commits(found.cut)}. "
+            f"This clone is shallow: it lacks the history before {_format_commit_list(result.cut)}. "
             "`git fetch --unshallow` gets it."
         )
-    if absent := set(found.not_in_head):
-        tasks = [short_line(each.task) for each in found.merges if each.commit in absent]
+    if absent := set(result.not_in_head):
+        tasks = [short_line(each.task) for each in result.merges if each.commit in absent]
         yield f"Verified, but not in HEAD: {listed(tasks, _EXCEPTIONS_SHOWN)}."
-    if unchecked := [each.commit for each in found.changes if each.merge.check.command and not each.checked_at]:
-        yield f"The check ran on another tree than that of {_commits(unchecked)}."
-    if older := [each.commit for each in found.others if each.origin is Origin.TASK_MERGE]:
-        yield f"These look like merges of tasks by a version that wrote no receipts: {_commits(older)}."
+    if unchecked := [each.commit for each in result.changes if each.merge.check.command and not each.checked_at]:
+        yield f"The check ran on another tree than that of {_format_commit_list(unchecked)}."
+    if older := [each.commit for each in result.others if each.origin is CommitOrigin.TASK_MERGE]:
+        yield f"These look like merges of tasks by a version that wrote no receipts: {_format_commit_list(older)}."
 
 
-def _doubted(receipts: Mapping[str, Merge]) -> Iterator[str]:
+def _format_doubtful_work(receipts: Mapping[str, AuditedMerge]) -> Iterator[str]:
     doubted = [commit for commit, each in receipts.items() if any(weight(one) >= READ_FIRST for one in each.findings)]
     if doubted:
         yield f"Work with findings that cast doubt on its check: {len(doubted)}"
@@ -88,54 +97,56 @@ def _doubted(receipts: Mapping[str, Merge]) -> Iterator[str]:
         yield f"  {commit[:SHORT]}  {short_line(merge.task)}: {sentence(by_weight(merge.findings)[0], 1)}"
 
 
-def _entry(work: Merge | Change, task: str, facts: Mapping[str, str]) -> Iterator[str]:
+def _format_entry(work: AuditedMerge | AuditedChange, task: str, facts: Mapping[str, str]) -> Iterator[str]:
     yield f"{work.commit[:SHORT]}  {short_line(task)}{'' if work.verified else '  FAILED'}"
     for label, text in facts.items():
         yield from (f"  {'' if index else label:13}{line}" for index, line in enumerate(text.split("\n")))
 
 
-def _change_facts(change: Change) -> dict[str, str]:
-    facts, check = merge_facts(change.merge), change.merge.check
+def _describe_change(change: AuditedChange) -> dict[str, str]:
+    facts, check = describe_merge(change.merge), change.merge.check
     if change.checked_at and change.check_command:
         later = f"the tree of the later commit {change.checked_at[:SHORT]}"
         where = "this very tree" if change.checked_at == change.commit else later
-        facts["check"] = f"`{command_line(change.check_command)}` passed on {where}"
+        facts["check"] = f"`{format_command(change.check_command)}` passed on {where}"
     elif check.command:
-        facts["check"] = f"`{command_line(check.command)}` passed on tree {check.tree[:SHORT]}, NOT ON THIS TREE"
+        facts["check"] = f"`{format_command(check.command)}` passed on tree {check.tree[:SHORT]}, NOT ON THIS TREE"
     series = f", in {len(change.commits)} commits" if len(change.commits) > 1 else ""
-    return facts | {"change": f"{change.id[:SHORT]}{series}, signed by {_named(change.signer)}"}
+    return facts | {"change": f"{change.id[:SHORT]}{series}, signed by {_format_party(change.signer)}"}
 
 
-def merge_facts(merge: Merge) -> dict[str, str]:
-    """Who wrote, approved and merged the work, and how it was checked, each under its label."""
-    submitter = _named(merge.submitter, "" if merge.submission_signed else _UNSIGNED)
-    earlier = [_named(each) for each in merge.authors if each != merge.submitter]
+def describe_merge(merge: AuditedMerge) -> dict[str, str]:
+    """Return labelled text that says who wrote, approved and merged the work, and how it was checked."""
+    submitter = _format_party(merge.submitter, "" if merge.submission_signed else _UNSIGNED)
+    earlier = [_format_party(each) for each in merge.authors if each != merge.submitter]
     before = f"; earlier attempts by {', '.join(earlier)}" if earlier else ""
     facts = {
         "written by": f"{submitter}, as {merge.submission[:SHORT]}{before}",
-        "approved by": _approvals(merge),
-        "check": _check(merge),
+        "approved by": _format_approvals(merge),
+        "check": _format_check(merge),
         "findings": ";\n".join(map(sentence, by_weight(merge.findings))) or ("none" if merge.runs else ""),
         "test runs": ";\n".join(run_sentences(merge.runs)) if merge.runs else "",
-        "merged by": _named(merge.merger),
+        "merged by": _format_party(merge.merger),
     }
     return {label: text for label, text in facts.items() if text}
 
 
-def _named(party: Party, *remarks: str) -> str:
-    said = "; ".join(filter(None, ("" if party.known else "unknown key", *remarks)))
-    return short_line(party.name) + (f" ({said})" if said else "")
+def _format_party(party: MergeParticipant, *remarks: str) -> str:
+    notes = "; ".join(filter(None, ("" if party.known else "unknown key", *remarks)))
+    return short_line(party.name) + (f" ({notes})" if notes else "")
 
 
-def _approver(approval: Approval) -> str:
-    return _named(approval.by, _REMARKS.get(approval.kind, ""), "" if approval.signed else _UNSIGNED)
+def _format_approver(approval: AuditedApproval) -> str:
+    return _format_party(approval.by, _REMARKS.get(approval.kind, ""), "" if approval.signed else _UNSIGNED)
 
 
-def _approvals(merge: Merge) -> str:
+def _format_approvals(merge: AuditedMerge) -> str:
     lowered = [each for each in merge.approvals if each.kind is ApprovalKind.LOWERED]
-    parts = [", ".join(_approver(each) for each in merge.approvals if each not in lowered) or "nobody"]
+    parts = [", ".join(_format_approver(each) for each in merge.approvals if each not in lowered) or "nobody"]
     if lowered:
-        parts.append(f"accepted when {_approver(lowered[0])} lowered the approvals to {merge.approvals_required}")
+        parts.append(
+            f"accepted when {_format_approver(lowered[0])} lowered the approvals to {merge.approvals_required}"
+        )
     elif not merge.approvals_required_at_merge:
         parts.append("no approval was required")
     if merge.approvals_required_at_merge > merge.approvals_required:
@@ -143,44 +154,48 @@ def _approvals(merge: Merge) -> str:
     return "; ".join(parts)
 
 
-def _check(merge: Merge) -> str:
+def _format_check(merge: AuditedMerge) -> str:
     check = merge.check
     if not check.command:
         return "none: the project had no check"
-    said = f"`{command_line(check.command)}` passed on tree {check.tree[:SHORT]}"
+    description = f"`{format_command(check.command)}` passed on tree {check.tree[:SHORT]}"
     if check.batch_size == 1:
-        return said
-    said += f", in a batch ({merge.batch_position} of {check.batch_size})"
+        return description
+    description += f", in a batch ({merge.batch_position} of {check.batch_size})"
     if merge.checked_at is None:
-        return f"{said}; this history stops inside the batch, so it LACKS THE CHECKED TREE"
-    return said if merge.checked_at == merge.commit else f"{said} that ends with {merge.checked_at[:SHORT]}"
+        return f"{description}; this history stops inside the batch, so it LACKS THE CHECKED TREE"
+    return (
+        description if merge.checked_at == merge.commit else f"{description} that ends with {merge.checked_at[:SHORT]}"
+    )
 
 
-def _others(found: Audit, titles: Mapping[Status, str], most: int) -> Iterator[Iterator[str]]:
+def _format_unverified_groups(
+    result: AuditResult, titles: Mapping[UnverifiedStatus, str], most: int
+) -> Iterator[Iterator[str]]:
     for status, title in titles.items():
-        if others := [each for each in found.others if each.status is status]:
-            yield _other_lines(title, others, most)
+        if others := [each for each in result.others if each.status is status]:
+            yield _format_unverified_commits(title, others, most)
 
 
-def _other_lines(title: str, others: Sequence[Other], most: int) -> Iterator[str]:
+def _format_unverified_commits(title: str, others: Sequence[UnverifiedCommit], most: int) -> Iterator[str]:
     yield f"{title}: {len(others)}" + (f", of which the newest {most}" if len(others) > most else "")
     for each in others[-most:]:
-        who = f"<{short_line(each.committer, 40)}>"
+        people = f"<{short_line(each.committer, 40)}>"
         if each.author not in ("", each.committer):
-            who = f"<{short_line(each.author, 40)}>, committed by {who}"
-        yield f"  {each.commit[:SHORT]}  {short_line(each.subject, 80)}  {who}"
+            people = f"<{short_line(each.author, 40)}>, committed by {people}"
+        yield f"  {each.commit[:SHORT]}  {short_line(each.subject, 80)}  {people}"
 
 
-def _fault_lines(faults: Sequence[Fault]) -> Iterator[str]:
+def _format_failures(faults: Sequence[AuditFailure]) -> Iterator[str]:
     by_reason = defaultdict[str, list[str]](list)
     for fault in faults:
         by_reason[fault.reason].append(fault.commit)
     for reason, commits in by_reason.items():
-        yield f"FAILED {_commits(commits)}: {short_line(reason, _REASON_CHARS)}"
+        yield f"FAILED {_format_commit_list(commits)}: {short_line(reason, _REASON_CHARS)}"
 
 
-def _advice(merges: Sequence[Merge], signers: Sequence[Party]) -> Iterator[str]:
-    """How to come by the trust that is missing. No key is suggested as an admin's."""
+def _format_trust_advice(merges: Sequence[AuditedMerge], signers: Sequence[MergeParticipant]) -> Iterator[str]:
+    """Yield advice on how to trust the keys that the audit does not know. It never suggests a key as an admin's."""
     named = [*((each.merger, each.parties) for each in merges), *((each, [each]) for each in signers)]
     if any(not signer.known for signer, _ in named):
         yield from HOW_TO_TRUST
@@ -200,31 +215,31 @@ def _advice(merges: Sequence[Merge], signers: Sequence[Party]) -> Iterator[str]:
         yield from (f"  {option}" for option in options)
 
 
-def _verdict(found: Audit) -> str:
-    merges = [each for each in found.merges if each.verified]
-    changes = [each.merge for each in found.changes if each.verified]
+def _format_summary(result: AuditResult) -> str:
+    merges = [each for each in result.merges if each.verified]
+    changes = [each.merge for each in result.changes if each.verified]
     verified, parts = [*merges, *changes], []
     if verified:
         projects = [short_line(each) for each in dict.fromkeys(each.project for each in verified)]
-        counts = [_count(len(some), thing) for some, thing in ((merges, "merge"), (changes, "change")) if some]
+        counts = [_format_count(len(some), thing) for some, thing in ((merges, "merge"), (changes, "change")) if some]
         parts.append(f"{' and '.join(counts)} verified (project {listed(projects, 5)})")
     if unfinished := sum(each.checked_at is None for each in merges):
         parts.append(f"{unfinished} of them in a batch whose checked tree is not in this history")
     if unsigned := sum(not (m.submission_signed and all(each.signed for each in m.approvals)) for m in verified):
         parts.append(f"{unsigned} of them with a step for which only the merger vouches")
-    uncovered = [each.status for each in found.others if each.status is not Status.CLEAN_MERGE]
-    parts.append(f"{_count(len(uncovered), 'commit')} without a receipt")
-    if changed := uncovered.count(Status.CHANGED_MERGE):
-        parts.append(f"among them {_count(changed, 'merge')} with extra changes")
-    if found.faults:
-        failed = f"{_count(len({each.commit for each in found.faults}), 'commit')} FAILED"
+    uncovered = [each.status for each in result.others if each.status is not UnverifiedStatus.CLEAN_MERGE]
+    parts.append(f"{_format_count(len(uncovered), 'commit')} without a receipt")
+    if changed := uncovered.count(UnverifiedStatus.CHANGED_MERGE):
+        parts.append(f"among them {_format_count(changed, 'merge')} with extra changes")
+    if result.faults:
+        failed = f"{_format_count(len({each.commit for each in result.faults}), 'commit')} FAILED"
         return f"{failed}{'' if verified else ', and nothing was verified'}; {', '.join(parts)}."
     return f"{'Passed' if verified else 'NOTHING WAS VERIFIED'}: {', '.join(parts)}."
 
 
-def _commits(commits: Sequence[str]) -> str:
+def _format_commit_list(commits: Sequence[str]) -> str:
     return listed([each[:SHORT] for each in commits], _FAULTS_SHOWN)
 
 
-def _count(number: int, thing: str) -> str:
+def _format_count(number: int, thing: str) -> str:
     return f"{number} {thing}{'' if number == 1 else 's'}"

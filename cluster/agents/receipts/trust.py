@@ -1,8 +1,8 @@
-"""Which of the keys in a receipt an audit believes, and with which roles. Pure.
+"""Decides which of the keys in a receipt an audit trusts, and with which roles. This module is pure.
 
-Trust comes only from the keys that the user names. It passes from an admin to the keys that the admin has certified,
+Trust starts only from the keys that the user names. It passes from an admin to the keys that the admin has certified,
 and from a merger that is an admin to every key in its receipt. An invitation and an invited key pass it on only as far
-as swoosh/delegation.py allows. Nothing is believed because a history says so.
+as swoosh/delegation.py allows. No key is trusted just because the history says so.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 
-from cluster.agents.receipts.format import Identity
+from cluster.agents.receipts.format import ReceiptIdentity
 from swoosh import delegation, principal, statements
 from swoosh.proposal import CLUSTER
 
@@ -21,14 +21,14 @@ RECEIPT_ROLES = (ADMIN, AGENT, *MERGING_ROLES)
 """The roles that matter in a receipt."""
 
 Trust = Mapping[str, frozenset[str] | None]
-"""{principal: the only roles with which it is trusted, or None if it is trusted as an admin}."""
+"""Maps each trusted principal to the only roles with which it is trusted, or to None if it is trusted as an admin."""
 
 
 def parse_trust(texts: Sequence[str]) -> Trust:
-    """The keys that the user has named, each as ``KEY`` or ``KEY=ROLE,ROLE``. A key may be just its 64 hex digits.
+    """Parse the keys that the user trusts, each ``KEY`` or ``KEY=ROLE,ROLE``. A key may be just its 64 hex digits.
 
     Raises:
-        ValueError: one is no public key.
+        ValueError: one of them is not a public key.
     """
     trust: dict[str, frozenset[str] | None] = {}
     for text in texts:
@@ -44,10 +44,11 @@ def parse_trust(texts: Sequence[str]) -> Trust:
     return trust
 
 
-def proven_roles(identities: Sequence[Identity], trust: Trust) -> dict[int, frozenset[str]]:
-    """{index: its roles} for each of a receipt's identities that leads to a trusted key. The first one is the merger.
+def find_proven_roles(identities: Sequence[ReceiptIdentity], trust: Trust) -> dict[int, frozenset[str]]:
+    """Return {index: roles} for each of a receipt's identities that has a chain of trust to a trusted key.
 
-    A key that is trusted as an admin has that role, and that of a merger, even if the cluster gave it neither.
+    The first identity is the merger. A key that is trusted as an admin gets the roles of an admin and of a merger, even
+    if the cluster gave it neither.
     """
     proven: dict[int, frozenset[str]] = {}
     admins: list[int] = []
@@ -75,14 +76,14 @@ def proven_roles(identities: Sequence[Identity], trust: Trust) -> dict[int, froz
     return proven
 
 
-def _is_delegated(identity: Identity, index: int, issuer: Identity, proven: frozenset[str]) -> bool:
-    """Whether an invitation or an invited key, all of whose roles are proven, has rightly certified this identity."""
+def _is_delegated(identity: ReceiptIdentity, index: int, issuer: ReceiptIdentity, proven: frozenset[str]) -> bool:
+    """Return whether ``issuer``, an invitation or invited key with proven roles, has validly certified an identity."""
     may_register = proven.issuperset(issuer.roles) and delegation.may_register(issuer, identity)
     return may_register and _has_certificate(identity, index, issuer.principal)
 
 
-def invitations_in(identities: Sequence[Identity]) -> dict[str, str]:
-    """{key: the invitation that has certified it} for the invited keys among a receipt's identities."""
+def find_invitations(identities: Sequence[ReceiptIdentity]) -> dict[str, str]:
+    """Return {key: the invitation that has certified it} for the invited keys among a receipt's identities."""
     return {
         each.principal: issuer.principal
         for index, issuer in enumerate(identities)
@@ -92,23 +93,24 @@ def invitations_in(identities: Sequence[Identity]) -> dict[str, str]:
     }
 
 
-def is_admin(identity: Identity) -> bool:
-    """Whether its roles let it register keys."""
-    return ADMIN in identity.roles and reaches(identity, CLUSTER)
+def is_admin(identity: ReceiptIdentity) -> bool:
+    """Return whether an identity is an admin of the cluster, and so may register keys."""
+    return ADMIN in identity.roles and has_roles_in(identity, CLUSTER)
 
 
-def reaches(identity: Identity, project: str) -> bool:
-    """Whether its roles hold in a project."""
+def has_roles_in(identity: ReceiptIdentity, project: str) -> bool:
+    """Return whether an identity's roles apply in a project."""
     return not identity.projects or project in identity.projects
 
 
-def _has_certificate(identity: Identity, issuer: int, issuer_key: str) -> bool:
+def _has_certificate(identity: ReceiptIdentity, issuer: int, issuer_key: str) -> bool:
     return any(
-        each.issuer == issuer and _is_valid(identity, issuer_key, each.signature) for each in identity.certificates
+        each.issuer == issuer and _is_certificate_valid(identity, issuer_key, each.signature)
+        for each in identity.certificates
     )
 
 
 @lru_cache(maxsize=4_096)  # the same few certificates are in every receipt
-def _is_valid(identity: Identity, issuer_key: str, signature: bytes) -> bool:
+def _is_certificate_valid(identity: ReceiptIdentity, issuer_key: str, signature: bytes) -> bool:
     statement = statements.identity(identity.principal, identity.name, identity.roles, identity.projects)
     return statements.verify(issuer_key, statement, signature.hex())

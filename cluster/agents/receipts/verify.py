@@ -1,4 +1,4 @@
-"""Verifies the receipt of one merge commit against trusted keys. Pure.
+"""Verifies the receipt of one merge commit against trusted keys. This module is pure.
 
 The types here are also the JSON output of `swoosh audit`.
 """
@@ -13,8 +13,16 @@ import msgspec
 from cluster.agents.policy.submissions.approvals import LOWERED_HASH
 from cluster.agents.receipts import format as receipts
 from cluster.agents.receipts.evidence import parse_evidence
-from cluster.agents.receipts.format import Commit, Identity, Receipt
-from cluster.agents.receipts.trust import AGENT, MERGING_ROLES, OPERATOR, Trust, invitations_in, proven_roles, reaches
+from cluster.agents.receipts.format import RawCommit, Receipt, ReceiptIdentity
+from cluster.agents.receipts.trust import (
+    AGENT,
+    MERGING_ROLES,
+    OPERATOR,
+    Trust,
+    find_invitations,
+    find_proven_roles,
+    has_roles_in,
+)
 from swoosh import statements
 from swoosh.errors import Malformed
 from swoosh.hashing import PREFIX
@@ -23,8 +31,8 @@ from swoosh.state import CheckOutcome, EvidenceRun, Finding
 APPROVE = "approve"
 
 
-class FaultCode(StrEnum):
-    """Why a commit fails the audit."""
+class AuditFailureCode(StrEnum):
+    """The reason why a commit fails the audit."""
 
     MALFORMED = "malformed"
     ALTERED = "altered"
@@ -40,16 +48,19 @@ class FaultCode(StrEnum):
     INCOMPLETE = "incomplete"
 
 
-class Fault(msgspec.Struct, frozen=True):
+class AuditFailure(msgspec.Struct, frozen=True):
     """One reason why a commit fails the audit."""
 
     commit: str
-    code: FaultCode
+    code: AuditFailureCode
     reason: str
 
 
-class Party(msgspec.Struct, frozen=True):
-    """Somebody in a merge. Unless ``known``, the key leads to no trusted one, and name and roles are only claimed."""
+class MergeParticipant(msgspec.Struct, frozen=True):
+    """An author, approver or merger that a receipt names.
+
+    Unless ``known`` is set, its key has no chain of trust to a trusted key, and its name and roles are unverified.
+    """
 
     name: str
     key: str
@@ -58,33 +69,33 @@ class Party(msgspec.Struct, frozen=True):
 
 
 class ApprovalKind(StrEnum):
-    """What an approval is worth."""
+    """The kind of an approval, which determines whether it counts."""
 
     INDEPENDENT = "independent"
-    """By an agent that wrote no part of the submission."""
+    """The approver is an agent that wrote no part of the submission."""
     OPERATOR = "operator"
-    """By an operator who wrote no part of it. That is enough by itself."""
+    """The approver is an operator who wrote no part of the submission. That is sufficient by itself."""
     OPERATOR_OWN_WORK = "operator_own_work"
-    """By an operator who is one of the authors. That is enough, too."""
+    """The approver is an operator who is one of the authors. That is sufficient too."""
     LOWERED = "lowered"
-    """No review: `swoosh up` accepted the task because the user had lowered the number of approvals."""
+    """There was no review: `swoosh up` accepted the task because the user had lowered the number of approvals."""
     OWN_WORK = "own_work"
-    """By an author who is no operator. The audit fails."""
+    """The approver is an author who is not an operator. The audit fails."""
     NO_ROLE = "no_role"
-    """By somebody who was neither agent nor operator of the project at the time of the merge. It does not count."""
+    """The approver was neither an agent nor an operator of the project at the merge. The approval does not count."""
 
 
-class Approval(msgspec.Struct, frozen=True):
+class AuditedApproval(msgspec.Struct, frozen=True):
     """An approval of exactly the submitted commit. Unless it is ``signed``, only the merger vouches for it."""
 
-    by: Party
+    by: MergeParticipant
     kind: ApprovalKind
     signed: bool
     reason_hash: str
 
 
-class Check(msgspec.Struct, frozen=True):
-    """The check that passed on ``tree``, for ``batch_size`` merges. ``command`` is empty if the project had none."""
+class AuditedCheck(msgspec.Struct, frozen=True):
+    """The check that passed on ``tree`` for ``batch_size`` merges. ``command`` is empty if the project had none."""
 
     number: int
     setup: str
@@ -94,12 +105,12 @@ class Check(msgspec.Struct, frozen=True):
     batch_size: int
 
 
-class Merge(msgspec.Struct, frozen=True):
-    """A merge whose receipt fits its commit. It is ``verified`` if the audit has found no fault in it.
+class AuditedMerge(msgspec.Struct, frozen=True):
+    """A merge whose receipt matches its commit. It is ``verified`` if the audit has found no failure in it.
 
     ``checked_at`` is the commit that has the checked tree: this one, or a later one of its batch. It is None if the
-    audited history lacks that commit. ``invited`` has the invitation of each invited key in the receipt.
-    ``findings`` and ``runs`` are what the worker has reported with the submission.
+    audited history lacks that commit. ``invited`` maps each invited key in the receipt to its invitation. ``findings``
+    and ``runs`` are what the worker has reported with the submission.
     """
 
     commit: str
@@ -107,14 +118,14 @@ class Merge(msgspec.Struct, frozen=True):
     task: str
     submission: str
     verified: bool
-    merger: Party
-    submitter: Party
+    merger: MergeParticipant
+    submitter: MergeParticipant
     submission_signed: bool
-    authors: tuple[Party, ...]
-    approvals: tuple[Approval, ...]
+    authors: tuple[MergeParticipant, ...]
+    approvals: tuple[AuditedApproval, ...]
     approvals_required: int
     approvals_required_at_merge: int
-    check: Check
+    check: AuditedCheck
     batch_position: int
     checked_at: str | None
     invited: dict[str, str]
@@ -123,32 +134,40 @@ class Merge(msgspec.Struct, frozen=True):
 
     @property
     def work(self) -> tuple[str, str, str]:
-        """What it has in common with every other merge of the same submission."""
+        """The project, task and submitted commit, which are the same for every merge of one submission."""
         return self.project, self.task, self.submission
 
     @property
-    def parties(self) -> list[Party]:
-        """Everybody who wrote, approved or merged it."""
+    def parties(self) -> list[MergeParticipant]:
+        """Everybody who wrote, approved or merged the work."""
         return [*self.authors, *(each.by for each in self.approvals), self.merger]
 
 
-def verify(commit: Commit, trust: Trust) -> tuple[Merge | None, list[Fault]]:
-    """What a commit's receipt says, and what is wrong with it. A receipt that does not fit its commit says nothing."""
+def verify_merge(commit: RawCommit, trust: Trust) -> tuple[AuditedMerge | None, list[AuditFailure]]:
+    """Verify a commit's receipt, and return the merge that it describes and any failures.
+
+    The merge is None if the receipt is malformed, or does not match the commit.
+    """
     try:
         receipt, covered, signature, submission = receipts.parse_receipt(commit)
         findings, runs = parse_evidence(commit.message)
     except Malformed as error:
-        return None, [Fault(commit.id, FaultCode.MALFORMED, error.reason)]
+        return None, [AuditFailure(commit.id, AuditFailureCode.MALFORMED, error.reason)]
     if not statements.verify(receipt.identities[0].principal, covered, signature.hex()):
         reason = "tree, parents or message were changed after the merge, or the receipt was copied from another commit"
-        return None, [Fault(commit.id, FaultCode.ALTERED, reason)]
-    merge = _merge(commit, receipt, submission, parties_of(receipt.identities, receipt.project, trust))
-    faults = [Fault(commit.id, *each) for each in (*_key_faults(merge), *_step_faults(merge, receipt))]
-    return msgspec.structs.replace(merge, verified=not faults, findings=findings, runs=runs), faults
+        return None, [AuditFailure(commit.id, AuditFailureCode.ALTERED, reason)]
+    merge = _build_audited_merge(
+        commit, receipt, submission, resolve_participants(receipt.identities, receipt.project, trust)
+    )
+    failures = [
+        AuditFailure(commit.id, *each)
+        for each in (*_find_key_failures(merge), *_find_approval_and_check_failures(merge, receipt))
+    ]
+    return msgspec.structs.replace(merge, verified=not failures, findings=findings, runs=runs), failures
 
 
-def approval_kind(reason_hash: str, roles: Sequence[str], *, is_author: bool) -> ApprovalKind:
-    """What an approval is worth if its signer has these roles in the project."""
+def classify_approval(reason_hash: str, roles: Sequence[str], *, is_author: bool) -> ApprovalKind:
+    """Return the kind of an approval whose signer has these roles in the project."""
     if is_author and OPERATOR not in roles:
         return ApprovalKind.OWN_WORK
     if reason_hash == LOWERED_HASH:
@@ -158,43 +177,45 @@ def approval_kind(reason_hash: str, roles: Sequence[str], *, is_author: bool) ->
     return ApprovalKind.INDEPENDENT if AGENT in roles else ApprovalKind.NO_ROLE
 
 
-def are_enough(kinds: Sequence[ApprovalKind], required: int) -> bool:
-    """Whether these approvals accept a task, by the same rule as on the board."""
+def are_approvals_sufficient(kinds: Sequence[ApprovalKind], required: int) -> bool:
+    """Return whether these approvals are sufficient to accept a task, by the same rule as on the board."""
     by_operator = ApprovalKind.OPERATOR in kinds or ApprovalKind.OPERATOR_OWN_WORK in kinds
     return by_operator or kinds.count(ApprovalKind.INDEPENDENT) >= required
 
 
-def parties_of(identities: Sequence[Identity], project: str, trust: Trust) -> list[Party]:
-    """The identities of a receipt with their roles in a project. The first one has signed the receipt."""
-    proven = proven_roles(identities, trust)
+def resolve_participants(identities: Sequence[ReceiptIdentity], project: str, trust: Trust) -> list[MergeParticipant]:
+    """Return a receipt's identities with their roles in a project. The first one has signed the receipt."""
+    proven = find_proven_roles(identities, trust)
     return [
-        Party(
+        MergeParticipant(
             each.name,
             each.principal,
-            tuple(sorted(proven.get(index, each.roles))) if reaches(each, project) else (),
+            tuple(sorted(proven.get(index, each.roles))) if has_roles_in(each, project) else (),
             known=index in proven,
         )
         for index, each in enumerate(identities)
     ]
 
 
-def signer_faults(signer: Party, project: str) -> Iterator[tuple[FaultCode, str]]:
-    """Why this key cannot sign receipts of a project."""
+def find_signer_failures(signer: MergeParticipant, project: str) -> Iterator[tuple[AuditFailureCode, str]]:
+    """Yield the reasons why this key may not sign receipts for a project."""
     if not signer.known:
-        yield FaultCode.UNKNOWN_KEY, f"signed by the unknown key {signer.key}, which calls itself {signer.name}"
+        yield AuditFailureCode.UNKNOWN_KEY, f"signed by the unknown key {signer.key}, which calls itself {signer.name}"
     elif not set(signer.roles) & set(MERGING_ROLES):
-        yield FaultCode.NOT_A_MERGER, f"signed by {signer.name}, who may not merge in the project {project}"
+        yield AuditFailureCode.NOT_A_MERGER, f"signed by {signer.name}, who may not merge in the project {project}"
 
 
-def _merge(commit: Commit, receipt: Receipt, submission: str, parties: Sequence[Party]) -> Merge:
+def _build_audited_merge(
+    commit: RawCommit, receipt: Receipt, submission: str, parties: Sequence[MergeParticipant]
+) -> AuditedMerge:
     approvals = []
     for each in receipt.approvals:
         party, reason_hash = parties[each.identity], PREFIX + each.reason_hash.hex()
-        kind = approval_kind(reason_hash, party.roles, is_author=each.identity in receipt.authors)
-        approvals.append(Approval(party, kind, bool(each.signature), reason_hash))
+        kind = classify_approval(reason_hash, party.roles, is_author=each.identity in receipt.authors)
+        approvals.append(AuditedApproval(party, kind, bool(each.signature), reason_hash))
     check = receipt.check
     output_hash = PREFIX + check.output_hash.hex() if check.output_hash else None
-    return Merge(
+    return AuditedMerge(
         commit=commit.id,
         project=receipt.project,
         task=receipt.task,
@@ -207,38 +228,38 @@ def _merge(commit: Commit, receipt: Receipt, submission: str, parties: Sequence[
         approvals=tuple(approvals),
         approvals_required=receipt.required,
         approvals_required_at_merge=receipt.required_at_merge,
-        check=Check(check.number, check.setup, check.command, check.tree.hex(), output_hash, check.size),
+        check=AuditedCheck(check.number, check.setup, check.command, check.tree.hex(), output_hash, check.size),
         batch_position=receipt.position,
         checked_at=commit.id if commit.tree == check.tree.hex() else None,
-        invited=invitations_in(receipt.identities),
+        invited=find_invitations(receipt.identities),
     )
 
 
-def _key_faults(merge: Merge) -> Iterator[tuple[FaultCode, str]]:
-    yield from signer_faults(merge.merger, merge.project)
+def _find_key_failures(merge: AuditedMerge) -> Iterator[tuple[AuditFailureCode, str]]:
+    yield from find_signer_failures(merge.merger, merge.project)
     if not merge.merger.known:
         return
     for party in dict.fromkeys(merge.parties):
         if not party.known:
-            yield FaultCode.UNKNOWN_KEY, f"names the unknown key {party.key} as {party.name}"
+            yield AuditFailureCode.UNKNOWN_KEY, f"names the unknown key {party.key} as {party.name}"
 
 
-def _step_faults(merge: Merge, receipt: Receipt) -> Iterator[tuple[FaultCode, str]]:
-    about = merge.work
-    signatures = [("submission", merge.submitter, statements.submission(*about), receipt.submission.signature)]
+def _find_approval_and_check_failures(merge: AuditedMerge, receipt: Receipt) -> Iterator[tuple[AuditFailureCode, str]]:
+    work = merge.work
+    signatures = [("submission", merge.submitter, statements.submission(*work), receipt.submission.signature)]
     for approval, written in zip(merge.approvals, receipt.approvals, strict=True):
-        statement = statements.verdict(*about, APPROVE, approval.reason_hash)
+        statement = statements.verdict(*work, APPROVE, approval.reason_hash)
         signatures.append(("approval", approval.by, statement, written.signature))
         if approval.kind is ApprovalKind.OWN_WORK:
-            yield FaultCode.OWN_APPROVAL, f"{approval.by.name} approved their own work, and is no operator"
+            yield AuditFailureCode.OWN_APPROVAL, f"{approval.by.name} approved their own work, and is no operator"
     for what, party, statement, signature in signatures:
         if signature and not statements.verify(party.key, statement, signature.hex()):
-            yield FaultCode.FORGED_STATEMENT, f"the signature of {party.name} is not that of this {what}"
+            yield AuditFailureCode.FORGED_STATEMENT, f"the signature of {party.name} is not that of this {what}"
     kinds = [each.kind for each in merge.approvals]
-    if not are_enough(kinds, receipt.required):
+    if not are_approvals_sufficient(kinds, receipt.required):
         count = kinds.count(ApprovalKind.INDEPENDENT)
-        yield FaultCode.TOO_FEW_APPROVALS, f"has {count} of the {receipt.required} approvals that were required"
+        yield AuditFailureCode.TOO_FEW_APPROVALS, f"has {count} of the {receipt.required} approvals that were required"
     if receipt.check.outcome != CheckOutcome.PASSED:
-        yield FaultCode.UNCHECKED, "its check has not passed"
+        yield AuditFailureCode.UNCHECKED, "its check has not passed"
     if receipt.position == receipt.check.size and merge.checked_at is None:
-        yield FaultCode.UNCHECKED, "it ends a batch, but its tree is not the one that was checked"
+        yield AuditFailureCode.UNCHECKED, "it ends a batch, but its tree is not the one that was checked"

@@ -30,13 +30,13 @@ from cluster.agents.policy.commits.user_messages import SUBJECTS_READ, are_conve
 from cluster.agents.policy.merging.target import TARGET
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.text import listed, named_files
-from cluster.agents.receipts.change_format import PassedCheck, Sign, signed_receipt
-from cluster.agents.receipts.format import Identity
+from cluster.agents.receipts.change_format import PassedCheck, Sign, sign_change_receipt
+from cluster.agents.receipts.format import ReceiptIdentity
 from cluster.agents.receipts.history import read_commits
 from cluster.agents.receipts.store import ReceiptStore
-from cluster.agents.receipts.text import command_line
-from cluster.agents.receipts.verify import verify
-from cluster.agents.receipts.writing import without_secrets
+from cluster.agents.receipts.text import format_command
+from cluster.agents.receipts.verify import verify_merge
+from cluster.agents.receipts.writing import mask_secrets
 from cluster.agents.take.destination import DestinationBranch, restore_checkout
 from cluster.agents.take.policy.selection import OfferedMerge, has_passed_check, select_merges
 from cluster.agents.take.series import AppliedChange, ChangeSeries, SeriesConflict
@@ -106,7 +106,7 @@ class Taker:
     workspaces: Workspaces
     board: Seen
     queue: MergeQueue
-    signer: tuple[Identity, ...]
+    signer: tuple[ReceiptIdentity, ...]
     sign: Sign
     options: TakeOptions
     notify: Callable[[str], None]
@@ -251,7 +251,7 @@ class Taker:
 
     async def _run_check(self, commit: str) -> None:
         rules = self.board.rules
-        self.notify(f"These files were never checked together. Running `{command_line(without_secrets(rules.check))}`.")
+        self.notify(f"These files were never checked together. Running `{format_command(mask_secrets(rules.check))}`.")
         result = await run_check(self.workspaces, commit, rules, self.options.check_seconds)
         if not result.passed:
             cause = "need a task that you have not chosen" if self.options.tasks else "not fit your latest commits"
@@ -266,13 +266,15 @@ class Taker:
         """
         passed = None
         if state in (TakeCheckState.PASSED, TakeCheckState.PASSED_IN_QUEUE):
-            passed = PassedCheck(without_secrets(self.board.rules.check), applied[-1].result.tree)
+            passed = PassedCheck(mask_secrets(self.board.rules.check), applied[-1].result.tree)
         merges = await read_commits(self._git, [each.work.merge for each in applied])
         changes = await compute_fingerprints(self._git, list(pairwise(commits)))
         receipts = [
-            signed_receipt(merge, [change], self.signer, self.sign, passed)
+            sign_change_receipt(merge, [change], self.signer, self.sign, passed)
             for merge, change in zip(merges.values(), changes, strict=True)
-            if verify(merge, {})[0]  # an old merge has no receipt, and that of a rewritten merge is no longer valid
+            if verify_merge(merge, {})[
+                0
+            ]  # an old merge has no receipt, and that of a rewritten merge is no longer valid
         ]
         if receipts:
             await ReceiptStore(self.workspaces.home.git_folder).add(receipts)

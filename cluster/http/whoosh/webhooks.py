@@ -26,7 +26,7 @@ from weakref import WeakValueDictionary
 import structlog
 from aiohttp import web
 
-from cluster.agents.forges.documents import Document
+from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.webhooks import WEBHOOK_READERS, IssueEvent
 from cluster.agents.issues.policy.issue_tasks import (
     CLOSED,
@@ -95,7 +95,7 @@ async def post_webhook(request: web.Request) -> web.Response:
         return responses.ignored("only events about issues change anything")
     said = lenient.parse(bytes(body))
     call = Call(Caller(name, frozenset({"service"})), PREFIX + name, bytes(body), said)
-    event = forge.read_event(Document(said))
+    event = forge.read_event(LenientJson(said))
     if name == "gitea" and briefs.is_brief(event):
         return await _taken(request, event, partial(briefs.begin, request, call, event))
     person = f"{call.principal}:{event.sender}"  # whom the history names
@@ -129,7 +129,7 @@ class _Meaning(NamedTuple):
         labels = frozenset({rules.label, TASK} if forge == "gitea" else {rules.label})
         is_listed = rules.trusts_author(forge, event.author)
         is_inside = is_listed or event.is_member
-        is_labelled = not labels.isdisjoint(event.labels if is_inside else event.put_on)
+        is_labelled = not labels.isdisjoint(event.labels if is_inside else event.added_labels)
         return cls(
             releases=event.is_open and (is_listed or is_labelled),
             reopens=event.is_reopened and (is_inside or event.sender != event.author),

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.forges.address import address_of
+from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.forges.interface import ForgeUnusable
 from cluster.agents.forges.probing import find_forge
 from cluster.agents.forges.registry import FORGES
@@ -34,7 +34,7 @@ gitea  git@[fd00::1]:a/b.git  -  https://[fd00::1]/api/v1 https://[fd00::1]  a/b
 @pytest.mark.parametrize("row", [" ".join(line.split()) for line in ADDRESSES.strip().splitlines()])
 def test_the_address_follows_from_the_remote(row):
     kind, remote, api, *expected = row.split()
-    found = address_of(ForgeKind(kind), remote, None if api == "-" else api)
+    found = derive_forge_address(ForgeKind(kind), remote, None if api == "-" else api)
     assert [found.api, found.site, found.path] == expected
 
 
@@ -47,7 +47,7 @@ def test_the_address_follows_from_the_remote(row):
 )
 def test_a_remote_at_no_forge_is_refused_without_its_password(remote):
     with pytest.raises(ValueError, match=r"is not hosted at a forge|not a valid URL") as refused:
-        address_of(ForgeKind.GITEA, remote)
+        derive_forge_address(ForgeKind.GITEA, remote)
     assert "secret" not in str(refused.value)
 
 
@@ -56,7 +56,7 @@ def test_a_remote_at_no_forge_is_refused_without_its_password(remote):
 )
 def test_the_address_of_an_api_must_be_a_plain_url(api):
     with pytest.raises(ValueError, match="--forge-api needs a URL"):
-        address_of(ForgeKind.GITEA, "https://h.test/a/b", api)
+        derive_forge_address(ForgeKind.GITEA, "https://h.test/a/b", api)
 
 
 @pytest.mark.parametrize(

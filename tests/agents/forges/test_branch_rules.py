@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.forges.policy.branch_rules import BranchRules, Unread
+from cluster.agents.forges.policy.branch_rules import BranchRules, UnreadableRules
 from tests.helpers.forge_servers.github import GitHubServer
 
 
@@ -34,7 +34,7 @@ async def test_a_token_that_may_not_read_the_rules_gets_one_message():
     server = GitHubServer()
     server.hides_rules = True
     rules = await server.client().branch_rules("main")
-    assert (rules.required_checks, rules.forbidden.unread) == ((), Unread.ALL)
+    assert (rules.required_checks, rules.forbidden.unread) == ((), UnreadableRules.ALL)
     assert rules.forbidden.message == (
         "GitHub at forge.example does not let the token read the rules of main, so every check counts and no signature "
         "is taken to be required. Give the token read access to Contents."

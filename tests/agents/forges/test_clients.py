@@ -4,13 +4,13 @@ import json
 
 import pytest
 
-from cluster.agents.forges.address import address_of
+from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.forges.base import RIGHTS_SECONDS
 from cluster.agents.forges.interface import ForgeError
 from cluster.agents.forges.policy import job_logs
-from cluster.agents.forges.policy.items import CheckState, MayFail
-from cluster.agents.forges.registry import forge_of
-from cluster.agents.forges.transport import NoAnswer
+from cluster.agents.forges.policy.items import ForgeCheckState, MayFail
+from cluster.agents.forges.registry import create_forge_client
+from cluster.agents.forges.transport import NoResponse
 from cluster.runtime.clock import ManualClock
 from swoosh.state import ForgeKind
 from tests.helpers.forge_servers.github import GitHubServer
@@ -33,13 +33,19 @@ async def test_odd_items_fail_no_list(kind):
     async def token():
         return "token"
 
-    forge = forge_of(address_of(kind, "https://forge.example/ada/atlas"), token, ManualClock(), send)
-    for found in (await forge.open_pulls(), await forge.changed_pulls(10**12), await forge.changed_issues(0)):
+    forge = create_forge_client(
+        derive_forge_address(kind, "https://forge.example/ada/atlas"), token, ManualClock(), send
+    )
+    for found in (
+        await forge.list_open_pulls(),
+        await forge.list_changed_pulls(10**12),
+        await forge.list_changed_issues(0),
+    ):
         assert [each.number for each in found] == [1, 2, 3, 4, 5, 6]
         assert {each.author for each in found} == {"ghost"}
         assert found[-1].title == "?"
-    assert {each.head for each in await forge.open_pulls()} == {None}
-    assert (await forge.pull_conversation(1)).events == ()
+    assert {each.head for each in await forge.list_open_pulls()} == {None}
+    assert (await forge.read_pull_conversation(1)).events == ()
     assert (await forge.reviews(1)).reviews == ()
 
 
@@ -48,7 +54,7 @@ async def test_a_fork_with_the_same_branch_is_not_ours(make):
     server = make()
     server.items[server.open_pull("eve", "work")].is_from_fork = True
     assert await server.client().find_pull("work", "main") is None
-    assert [each.is_from_fork for each in await server.client().open_pulls()] == [True]
+    assert [each.is_from_fork for each in await server.client().list_open_pulls()] == [True]
 
 
 @both
@@ -83,9 +89,9 @@ async def test_jobs_have_the_end_of_their_log(make):
     for state in ("pending", "success", "cancelled", "failure"):
         server.set_status(head, state, state, log=log)
     checks = await forge.checks(head)
-    states = [CheckState.PENDING, CheckState.PASSED, CheckState.STOPPED, CheckState.FAILED]
+    states = [ForgeCheckState.PENDING, ForgeCheckState.PASSED, ForgeCheckState.STOPPED, ForgeCheckState.FAILED]
     assert [each.state for each in checks] == states
-    end = await forge.check_log(checks[-1])
+    end = await forge.read_check_log(checks[-1])
     assert len(end) <= job_logs.LOG_CHARS
     assert set(end.split("\n")[:-1]) == {job_logs.GAP, "A line that fills the log"} and end.endswith("\n3 tests failed")
 
@@ -100,18 +106,18 @@ async def test_a_log_at_github_ends_with_its_error_and_is_fetched_without_the_to
         def interfere(request):
             sent.append(request)
             if request.url.endswith("/slow"):
-                raise NoAnswer("has not answered in time.")
+                raise NoResponse("has not answered in time.")
             is_api = request.url.startswith(server.api)
             return reply_of(302, location=location) if is_api else reply_of(200, b"No\n##[error]Exit 1\nCleaning up")
 
         server.interfere = interfere
 
     store_at("https://logs.example/slow")
-    assert await forge.check_log(check) is None
+    assert await forge.read_check_log(check) is None
     store_at("http://logs.example/1")
-    assert await forge.check_log(check) is None
+    assert await forge.read_check_log(check) is None
     store_at("https://logs.example/1")
-    assert await forge.check_log(check) == "No\n##[error]Exit 1"
+    assert await forge.read_check_log(check) == "No\n##[error]Exit 1"
     elsewhere = [each for each in sent if not each.url.startswith(server.api)]
     assert [each.url for each in elsewhere] == ["https://logs.example/slow", "https://logs.example/1"]
     assert server.tokens["ada"] not in repr(elsewhere)
@@ -146,7 +152,7 @@ async def test_at_gitlab_a_job_that_may_fail_is_marked_and_the_merged_result_cou
     server.set_status(head, "failure", "lint", may_fail=True)
     server.set_status(result, "failure", "tests")
     found = {each.name: (each.state, each.may_fail) for each in await forge.checks(head)}
-    assert found == {"lint": (CheckState.FAILED, MayFail.YES), "tests": (CheckState.FAILED, MayFail.NO)}
+    assert found == {"lint": (ForgeCheckState.FAILED, MayFail.YES), "tests": (ForgeCheckState.FAILED, MayFail.NO)}
 
     newer = server.commit("ada", "work")
     stale = reply_of(200, {"head_pipeline": {"sha": result}})
@@ -163,7 +169,7 @@ async def test_at_gitlab_a_ticked_box_is_an_edit_and_internal_notes_stay_interna
         later | {"id": 2, "body": "Our password is", "internal": True},
     ]
     server.interfere = lambda request: reply_of(200, notes) if "/notes" in request.url else None
-    assert [each.id for each in (await forge.issue_conversation(number)).comments] == ["comment-1"]
+    assert [each.id for each in (await forge.read_issue_conversation(number)).comments] == ["comment-1"]
     assert not await forge.may_be_edited_since(issue, server.now_ms)
     notes.append(later | {"id": 3, "body": "marked the checklist item **a** as completed", "system": True})
     assert await forge.may_be_edited_since(issue, server.now_ms)

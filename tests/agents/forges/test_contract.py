@@ -8,8 +8,8 @@ import asyncio
 import pytest
 
 from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound, TokenRefused
-from cluster.agents.forges.policy.branch_rules import BranchRules, Unread
-from cluster.agents.forges.policy.items import CheckState, EventKind, ReviewKind
+from cluster.agents.forges.policy.branch_rules import BranchRules, UnreadableRules
+from cluster.agents.forges.policy.items import ForgeCheckState, ForgeEventKind, ReviewKind
 from cluster.agents.forges.probing import find_forge
 from swoosh.state import ForgeKind, PullState
 from tests.helpers.forge_servers.github import GitHubServer
@@ -56,7 +56,7 @@ async def test_the_repository_and_who_has_rights_there(place):
 
 async def test_a_wrong_token_and_a_missing_repository_are_named(place):
     with pytest.raises(TokenRefused, match="does not accept the token") as refused:
-        await place.client(token="not-the-token").open_pulls()
+        await place.client(token="not-the-token").list_open_pulls()
     assert "not-the-token" not in str(refused.value)
 
     with pytest.raises(ForgeError, match=r"has no repository ada/.*other") as missing:
@@ -67,15 +67,15 @@ async def test_a_wrong_token_and_a_missing_repository_are_named(place):
 async def test_issues_are_listed_whole_and_without_pull_requests(place):
     forge = place.client()
     plain = place.open_issue("eve", "Not labelled")
-    assert await forge.labelled_issues("swoosh") == []
+    assert await forge.list_labelled_issues("swoosh") == []
     labelled = [place.open_issue("grace", f"Issue {each}", "Do it", ["Swoosh"]) for each in range(PAGE_SIZE + 2)]
     place.close("grace", labelled[0])
     place.commit("grace", BRANCH, "a.txt")
     pull = place.open_pull("grace", BRANCH)
     place.label("grace", pull, "Swoosh")
 
-    assert numbers(await forge.labelled_issues("swoosh")) == labelled[1:]
-    assert numbers(await forge.changed_issues(0)) == [plain, *labelled]
+    assert numbers(await forge.list_labelled_issues("swoosh")) == labelled[1:]
+    assert numbers(await forge.list_changed_issues(0)) == [plain, *labelled]
     issue = await forge.issue(labelled[0])
     assert (issue.title, issue.text, issue.author, issue.is_open) == ("Issue 0", "Do it", "grace", False)
     assert issue.labels == {"swoosh"} and issue.url.endswith(f"/issues/{labelled[0]}")
@@ -85,7 +85,7 @@ async def test_issues_are_listed_whole_and_without_pull_requests(place):
         with pytest.raises(NotFound):
             await forge.issue(number)
     with pytest.raises(NotFound):
-        await forge.issue_conversation(plain)
+        await forge.read_issue_conversation(plain)
 
 
 async def test_the_conversation_of_an_issue(place):
@@ -97,18 +97,18 @@ async def test_the_conversation_of_an_issue(place):
     place.reopen("grace", number)
     for each in range(PAGE_SIZE):
         await forge.comment_on_issue(number, f"Status {each}")
-    before = await forge.issue_conversation(number)
+    before = await forge.read_issue_conversation(number)
     await forge.edit_issue_comment(number, before.comments[1].id, "<!-- hidden -->\nDone ✓")
     for _ in range(2):
         await forge.close_issue(number)
 
-    after = await forge.issue_conversation(number)
+    after = await forge.read_issue_conversation(number)
     assert [(each.kind, each.by, each.label) for each in after.events] == [
-        (EventKind.LABELLED, "grace", "swoosh"),
-        (EventKind.UNLABELLED, "ada", "swoosh"),
-        (EventKind.CLOSED, "eve", None),
-        (EventKind.REOPENED, "grace", None),
-        (EventKind.CLOSED, "ada", None),
+        (ForgeEventKind.LABELLED, "grace", "swoosh"),
+        (ForgeEventKind.UNLABELLED, "ada", "swoosh"),
+        (ForgeEventKind.CLOSED, "eve", None),
+        (ForgeEventKind.REOPENED, "grace", None),
+        (ForgeEventKind.CLOSED, "ada", None),
     ]
     said = [(each.by, each.text) for each in after.comments]
     assert said[:3] == [("eve", "Please"), ("ada", "<!-- hidden -->\nDone ✓"), ("ada", "Status 1")]
@@ -130,7 +130,7 @@ async def test_only_an_edit_after_the_label_counts_whatever_else_happens(place):
     edited = {}
     for number in issues:
         place.label("grace", number, "bug")
-        labelled = (await forge.issue_conversation(number)).events[0]
+        labelled = (await forge.read_issue_conversation(number)).events[0]
         edited[number] = await forge.may_be_edited_since(await forge.issue(number), labelled.at_ms)
     assert edited == {untouched: False, earlier: False, text: True, title: True}
 
@@ -155,11 +155,11 @@ async def test_a_pull_request_from_opening_to_merging(place):
     await forge.edit_pull(first.number, "New title", "New text")
     await forge.comment_on_pull(first.number, "Dropped")
     await forge.close_pull(first.number)
-    closed, said = await forge.pull(first.number), await forge.pull_conversation(first.number)
+    closed, said = await forge.pull(first.number), await forge.read_pull_conversation(first.number)
     assert (closed.state, closed.title, closed.text, closed.merged) == (PullState.CLOSED, "New title", "New text", None)
-    assert [(each.kind, each.by) for each in said.events] == [(EventKind.CLOSED, "ada")]
+    assert [(each.kind, each.by) for each in said.events] == [(ForgeEventKind.CLOSED, "ada")]
     assert [each.text for each in said.comments] == ["Dropped"]
-    assert await forge.open_pulls() == []
+    assert await forge.list_open_pulls() == []
 
     earlier, head = head, place.commit("ada", BRANCH, "b.txt")
     assert (await forge.pull(first.number)).head == earlier
@@ -179,7 +179,7 @@ async def test_a_draft_becomes_ready_and_a_draft_again(place):
     assert draft.is_draft
     for is_draft in (False, False, True, True, False):
         await forge.set_draft(draft.number, is_draft=is_draft)
-        (pull,) = await forge.open_pulls()
+        (pull,) = await forge.list_open_pulls()
         assert (pull.is_draft, pull.title, pull.text) == (is_draft, draft.title if is_draft else "Title", "Text")
     with pytest.raises(Forbidden):
         await place.client("eve").set_draft(draft.number, is_draft=True)
@@ -199,7 +199,7 @@ async def test_the_rules_of_a_branch(place):
     if place.kind is ForgeKind.GITHUB:
         assert of_writer == rules
     else:
-        assert not of_writer.requires_signatures and of_writer.forbidden.unread is Unread.SIGNATURES
+        assert not of_writer.requires_signatures and of_writer.forbidden.unread is UnreadableRules.SIGNATURES
         assert "whether release/1 requires signed commits" in of_writer.forbidden.message
 
 
@@ -218,8 +218,8 @@ async def test_a_request_is_found_among_many_and_beside_an_odd_one(place):
 
     assert (await forge.find_pull(BRANCH, base)).number == ours
     assert (await forge.find_pull(BRANCH, "main")).number == last
-    assert numbers(await forge.open_pulls()) == [last]
-    assert numbers(await forge.changed_pulls(0)) == list(range(ours, last + 1))
+    assert numbers(await forge.list_open_pulls()) == [last]
+    assert numbers(await forge.list_changed_pulls(0)) == list(range(ours, last + 1))
 
 
 async def test_reviews_and_checks(place):
@@ -227,7 +227,7 @@ async def test_reviews_and_checks(place):
     number = place.open_pull("ada", BRANCH)
     place.review("grace", number, "request_changes", "Use tabs", [("a.txt", 2, "Here")])
     place.review("eve", number, "approve")
-    found, said = await forge.reviews(number), await forge.pull_conversation(number)
+    found, said = await forge.reviews(number), await forge.read_pull_conversation(number)
     verdicts = [(each.kind, each.by) for each in found.reviews]
     assert verdicts == [(ReviewKind.CHANGES_REQUESTED, "grace"), (ReviewKind.APPROVED, "eve")]
     assert [each.text for each in (*found.reviews, *said.comments) if each.text] == ["Use tabs"]
@@ -248,12 +248,12 @@ async def test_reviews_and_checks(place):
     place.set_status(place.tip("main"), "failure")
     checks = {each.name: each for each in await forge.checks(head)}
     failed = checks.pop("ci")
-    assert (pending.state, failed.state) == (CheckState.PENDING, CheckState.FAILED)
+    assert (pending.state, failed.state) == (ForgeCheckState.PENDING, ForgeCheckState.FAILED)
     assert (failed.summary, failed.url) == ("3 tests failed", "https://ci.example/1")
-    assert [each.state for each in checks.values()] == [CheckState.PASSED] * PAGE_SIZE
+    assert [each.state for each in checks.values()] == [ForgeCheckState.PASSED] * PAGE_SIZE
     everywhere = (pending, failed, *checks.values(), *await forge.checks(place.tip("main")))
     assert len({each.id for each in everywhere}) == len(everywhere)
-    assert await forge.check_log(failed) is None
+    assert await forge.read_check_log(failed) is None
 
 
 async def test_a_thread_and_the_comments_of_an_approval(place):
@@ -291,12 +291,12 @@ async def test_no_change_is_missed_even_right_after_a_read_and_then_polls_are_em
     issue, pull = place.open_issue("eve", "Title"), place.open_pull("ada", BRANCH)
 
     async def about_issue(item):
-        return len((await forge.issue_conversation(item.number)).comments)
+        return len((await forge.read_issue_conversation(item.number)).comments)
 
     async def about_pull(item):
         return len((await forge.reviews(item.number)).comments)
 
-    issues, pulls = Follower(forge.changed_issues, about_issue), Follower(forge.changed_pulls, about_pull)
+    issues, pulls = Follower(forge.list_changed_issues, about_issue), Follower(forge.list_changed_pulls, about_pull)
     await issues.poll()
     place.comment("grace", issue, "In the same second")
     await pulls.poll()

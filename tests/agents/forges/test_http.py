@@ -10,11 +10,11 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from cluster.agents.forges import http, transport
-from cluster.agents.forges.address import address_of
-from cluster.agents.forges.backoff import Backoff
+from cluster.agents.forges.address import derive_forge_address
+from cluster.agents.forges.backoff import ForgeBackoff
 from cluster.agents.forges.interface import Forbidden, ForgeError, ForgeUnusable, NotFound, TokenRefused
-from cluster.agents.forges.registry import forge_of
-from cluster.agents.forges.transport import NoAnswer, Request, proxy_for
+from cluster.agents.forges.registry import create_forge_client
+from cluster.agents.forges.transport import ForgeRequest, NoResponse, find_proxy
 from cluster.runtime.clock import ManualClock
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
@@ -31,12 +31,14 @@ def answer_with(server, reply):
 
 
 def client_with(server, token, send=None):
-    return forge_of(address_of(server.kind, server.remote), token, server.clock, send or server.send)
+    return create_forge_client(
+        derive_forge_address(server.kind, server.remote), token, server.clock, send or server.send
+    )
 
 
 async def pause_of(forge):
     with pytest.raises(ForgeUnusable) as raised:
-        await forge.open_pulls()
+        await forge.list_open_pulls()
     return raised.value
 
 
@@ -68,7 +70,7 @@ async def test_an_item_after_a_full_page_that_has_not_changed_is_found():
     for count in (100, 1):
         for _ in range(count):
             server.comment("ada", number, "Text")
-        assert len((await forge.issue_conversation(number)).comments) == len(server.comments(number))
+        assert len((await forge.read_issue_conversation(number)).comments) == len(server.comments(number))
 
 
 async def test_of_a_link_to_the_next_page_only_the_query_is_used():
@@ -76,7 +78,7 @@ async def test_of_a_link_to_the_next_page_only_the_query_is_used():
     link = '<https://other.example/a?page=1>; rel="prev", <https://other.example/a?after=x%3D>; rel="next"'
     pages = iter([reply_of(200, [{"number": 1}], link=link), reply_of(200, [{"number": 1}, {"number": 2}])])
     server.interfere = lambda request: next(pages)
-    assert [each.number for each in await server.client().open_pulls()] == [1, 2]
+    assert [each.number for each in await server.client().list_open_pulls()] == [1, 2]
     assert server.requests[1] == ("GET", f"{server.api}/repos/ada/atlas/pulls?after=x%3D")
 
 
@@ -88,7 +90,7 @@ async def test_a_poll_at_rest_is_one_request_however_much_changed_at_once(make):
         server.open_issue("ada", "Title")
         server.items[server.open_issue("ada", "Title")].branch = f"branch-{each}"
     server.pass_time(70)
-    for changed in (forge.changed_issues, forge.changed_pulls):
+    for changed in (forge.list_changed_issues, forge.list_changed_pulls):
         since_ms = max(each.updated_ms for each in await changed(0))
         server.requests.clear()
         assert await changed(since_ms) == []
@@ -127,14 +129,14 @@ async def test_nothing_is_sent_for_as_long_as_the_forge_asks(reply, seconds):
         await forge.close_issue(1)
     assert len(server.requests) == 1
     server.clock.advance(1)
-    assert await forge.open_pulls() == []
+    assert await forge.list_open_pulls() == []
 
 
 async def test_the_last_request_of_a_rate_limit_is_answered_and_the_next_one_waits():
     server = GitHubServer()
     forge = server.client()
     answer_with(server, reply_of(200, [], x_ratelimit_remaining=0, x_ratelimit_reset=NOW + 99))
-    assert await forge.open_pulls() == []
+    assert await forge.list_open_pulls() == []
     assert (await pause_of(forge)).wait_seconds == 100
     assert len(server.requests) == 1
 
@@ -148,18 +150,18 @@ async def test_pauses_grow_while_the_forge_is_down_and_start_over_afterwards():
             pauses.append((await pause_of(forge)).wait_seconds)
             server.clock.advance(pauses[-1])
         else:
-            await forge.open_pulls()
+            await forge.list_open_pulls()
     assert pauses == [2, 4, 8, 16, 32, 60, 60, 2]
 
 
 def test_a_short_pause_does_not_end_a_longer_one():
     clock = ManualClock()
-    backoff = Backoff(clock)
-    backoff.begin("it throttles", 600)
-    backoff.begin("another request has timed out", 2)
+    backoff = ForgeBackoff(clock)
+    backoff.pause("it throttles", 600)
+    backoff.pause("another request has timed out", 2)
     clock.advance(599)
     with pytest.raises(ForgeUnusable, match="it throttles"):
-        backoff.check()
+        backoff.raise_if_paused()
 
 
 async def test_one_failing_item_pauses_nothing_but_a_forge_that_always_fails_is_down():
@@ -213,15 +215,15 @@ async def test_a_renewed_token_is_taken_up(make):
         return f"{stored}\n"
 
     forge = client_with(server, token)
-    await forge.open_pulls()
-    await forge.open_pulls()
+    await forge.list_open_pulls()
+    await forge.list_open_pulls()
     assert len(asked) == 1
     server.tokens["ada"] = "f" * 64
     assert isinstance(await pause_of(forge), TokenRefused)
     stored = server.tokens["ada"]
     assert isinstance(await pause_of(forge), TokenRefused), "the pause has not ended"
     server.clock.advance(2)
-    assert await forge.open_pulls() == []
+    assert await forge.list_open_pulls() == []
 
 
 @pytest.mark.parametrize("token", [" ", "two\nlines", "sécret"])
@@ -237,7 +239,7 @@ async def test_no_message_has_the_token_even_if_the_forge_quotes_it(status):
     token = server.tokens["ada"]
     answer_with(server, reply_of(status, {"message": f"{'x' * 140} {token}\n" * 3}, location=f"https://a.test/{token}"))
     with pytest.raises(ForgeError) as raised:
-        await server.client().open_pulls()
+        await server.client().list_open_pulls()
     assert token[:8] not in str(raised.value) and "\n" not in str(raised.value)
 
 
@@ -294,7 +296,7 @@ async def test_a_redirect_out_of_the_api_is_not_followed(elsewhere):
     server = GitHubServer()
     answer_with(server, reply_of(302, location=elsewhere))
     with pytest.raises(ForgeError, match="where SWOOSH does not send the token"):
-        await server.client().open_pulls()
+        await server.client().list_open_pulls()
     assert all(url.startswith(f"{server.api}/repos/") for _, url in server.requests)
 
 
@@ -303,7 +305,7 @@ async def test_an_answer_that_is_no_list_is_not_taken_for_an_empty_one(body):
     server = GitHubServer()
     answer_with(server, reply_of(200, body))
     with pytest.raises(ForgeError, match="does not answer as the API of GitHub"):
-        await server.client().labelled_issues("swoosh")
+        await server.client().list_labelled_issues("swoosh")
 
 
 # --- the network ------------------------------------------------------------------------------------------------------
@@ -334,15 +336,15 @@ async def test_the_proxy_of_the_environment_is_used(monkeypatch, without_proxies
     try:
         for name in ("HTTP_PROXY", "HTTPS_PROXY"):
             monkeypatch.setenv(name, f"me:secret@127.0.0.1:{runner.addresses[0][1]}")
-        reply = await transport.send(Request("GET", "http://forge.example/", {}))
+        reply = await transport.send(ForgeRequest("GET", "http://forge.example/", {}))
         assert reply.body == b"forge.example Basic bWU6c2VjcmV0"
-        with pytest.raises(NoAnswer, match="the proxy answers HTTP 403") as raised:
-            await transport.send(Request("GET", "https://forge.example/", {}))
+        with pytest.raises(NoResponse, match="the proxy answers HTTP 403") as raised:
+            await transport.send(ForgeRequest("GET", "https://forge.example/", {}))
         assert "secret" not in str(raised.value)
     finally:
         await runner.cleanup()
     monkeypatch.setenv("NO_PROXY", ".inside.example")
-    assert proxy_for("https://git.inside.example:8443/") is proxy_for("http://localhost:3000/") is None
+    assert find_proxy("https://git.inside.example:8443/") is find_proxy("http://localhost:3000/") is None
 
 
 @needs("openssl")
@@ -359,11 +361,11 @@ async def test_a_private_authority_is_trusted_once_it_is_named(tmp_path, monkeyp
     server = TestServer(application(welcome))
     await server.start_server(ssl=context)
     try:
-        request = Request("GET", str(server.make_url("/")), {})
-        with pytest.raises(NoAnswer, match=r"not trusted \(self.signed certificate\)\. Set SSL_CERT_FILE"):
+        request = ForgeRequest("GET", str(server.make_url("/")), {})
+        with pytest.raises(NoResponse, match=r"not trusted \(self.signed certificate\)\. Set SSL_CERT_FILE"):
             await transport.send(request)
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "missing.pem"))
-        with pytest.raises(NoAnswer, match="Correct SSL_CERT_FILE"):
+        with pytest.raises(NoResponse, match="Correct SSL_CERT_FILE"):
             await transport.send(request)
         monkeypatch.setenv("SSL_CERT_FILE", str(certificate))
         assert (await transport.send(request)).body == b"Welcome"
@@ -379,9 +381,9 @@ async def test_an_answer_is_bounded_in_size_and_time(monkeypatch):
 
     monkeypatch.setattr(transport, "REPLY_BYTES_MAX", 1_000)
     async with served(application(answer), handler_cancellation=True) as url:
-        with pytest.raises(NoAnswer, match="has sent more than"):
-            await transport.send(Request("GET", url, {}))
-        assert (await transport.send(Request("GET", url, {}, tail_bytes=4))).body == b"xend"
-        monkeypatch.setattr(transport, "SECONDS", 0.01)
-        with pytest.raises(NoAnswer, match="has not answered within"):
-            await transport.send(Request("GET", f"{url}/slow", {}))
+        with pytest.raises(NoResponse, match="has sent more than"):
+            await transport.send(ForgeRequest("GET", url, {}))
+        assert (await transport.send(ForgeRequest("GET", url, {}, tail_bytes=4))).body == b"xend"
+        monkeypatch.setattr(transport, "REQUEST_SECONDS", 0.01)
+        with pytest.raises(NoResponse, match="has not answered within"):
+            await transport.send(ForgeRequest("GET", f"{url}/slow", {}))

@@ -4,7 +4,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.agents.forges.policy.job_logs import GAP, LOG_CHARS, excerpt, failed_script, failed_steps
+from cluster.agents.forges.policy.job_logs import (
+    GAP,
+    LOG_CHARS,
+    excerpt_log,
+    extract_failed_script,
+    extract_failed_steps,
+)
 
 
 def with_times(*lines):
@@ -19,14 +25,14 @@ def test_of_a_job_of_actions_only_the_failed_steps_are_kept():
         *("##[group]Run actions/upload-artifact@v4", "##[error]No files were found"),
         *("Post job cleanup.", "##[error]The cache is gone", *["ERROR: duplicate key"] * 9_000),
     )
-    assert failed_steps(log).split("\n") == [
+    assert extract_failed_steps(log).split("\n") == [
         "Run make test",
         "FAILED test_total",
         "##[error]Process completed with exit code 1.",
         "Run actions/upload-artifact@v4",
         "##[error]No files were found",
     ]
-    assert failed_steps(with_times("one", "\x1b[31mtwo\x1b[0m")) == "one\ntwo"
+    assert extract_failed_steps(with_times("one", "\x1b[31mtwo\x1b[0m")) == "one\ntwo"
 
 
 def test_of_a_job_at_gitlab_the_script_and_the_result_are_kept():
@@ -41,7 +47,7 @@ def test_of_a_job_at_gitlab_the_script_and_the_result_are_kept():
     )
     for start in ("", "2026-01-01T00:00:00.000000Z 01O "):
         log = "".join(f"{start}{line}\n" for line in lines)
-        assert failed_script(log) == "$ make test\nexpected 1, got 2\nERROR: Job failed: exit code 1"
+        assert extract_failed_script(log) == "$ make test\nexpected 1, got 2\nERROR: Job failed: exit code 1"
 
 
 @pytest.mark.parametrize(
@@ -59,13 +65,13 @@ def test_of_a_job_at_gitlab_the_script_and_the_result_are_kept():
 )
 def test_an_error_in_the_middle_of_a_long_step_is_found(error):
     passing = [f"ok  example.org/atlas/errors{number}  0.01s" for number in range(3_000)]
-    step = failed_steps("\n".join([*passing, error, "    its details", *passing, "exit status 1"]))
+    step = extract_failed_steps("\n".join([*passing, error, "    its details", *passing, "exit status 1"]))
     assert len(step) <= LOG_CHARS
-    part = excerpt(step, 2_000)
+    part = excerpt_log(step, 2_000)
     assert f"\n{error}\n    its details\n" in part and part.endswith("\nexit status 1") and part.count(GAP) == 2
 
 
 @given(st.lists(st.sampled_from(["", "ok", "FAILED one", "x" * 900, "error: " + "y" * 90])), st.integers(1_100, 3_000))
 def test_an_excerpt_fits_and_has_the_last_line(lines, chars):
-    part = excerpt("\n".join([*lines * 9, "the end"]), chars)
+    part = excerpt_log("\n".join([*lines * 9, "the end"]), chars)
     assert len(part) <= chars and part.endswith("the end")

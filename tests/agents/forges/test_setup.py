@@ -7,11 +7,11 @@ import subprocess
 import pytest
 
 from cluster.agents.credentials import CREDENTIALS, ForgeCredentials, GitLogin
-from cluster.agents.forges.discovery import GitRemote, check_rights, connect, find_remote
+from cluster.agents.forges.discovery import GitRemote, check_rights, connect_to_forge, find_remote
 from cluster.agents.forges.interface import Forbidden
 from cluster.agents.forges.registry import TOKEN_VARIABLES
-from cluster.agents.forges.ssh_aliases import find_forge_behind
-from cluster.agents.forges.tokens import NamedBy, NoToken, Tokens
+from cluster.agents.forges.ssh_aliases import find_forge_behind_alias
+from cluster.agents.forges.tokens import HostChosenBy, NoToken, TokenFinder
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.git.remote import AccessRefused
 from cluster.agents.interfaces import SandboxMode
@@ -30,7 +30,7 @@ from tests.helpers.workspaces import attempt_to, inside, user
 
 __all__ = ["user"]
 GITHUB, GITLAB, GITEA = ForgeKind
-USER, PROJECT = NamedBy
+USER, PROJECT = HostChosenBy
 TOKEN = "a-token-0123456789abcdef"
 CLOCK = SystemClock()
 
@@ -51,7 +51,7 @@ def programs(monkeypatch, tmp_path):
 
 async def origin_of_token(kind, host, named_by=USER, file=None):
     try:
-        return (await Tokens(file, CLOCK).find(kind, host, named_by)).origin
+        return (await TokenFinder(file, CLOCK).find(kind, host, named_by)).origin
     except NoToken:
         return None
 
@@ -107,14 +107,14 @@ async def test_a_browser_login_of_glab_is_renewed(programs, tmp_path):
             "auth status --hostname git.example:8443") echo {TOKEN} > {stored};;
         esac""",
     )
-    assert (await Tokens(None, CLOCK).find(GITLAB, "git.example:8443", USER)).value == TOKEN
+    assert (await TokenFinder(None, CLOCK).find(GITLAB, "git.example:8443", USER)).value == TOKEN
 
 
 async def test_git_reads_the_token_again_when_the_remote_refuses_it(user, programs):
     file, asked = user.home_folder / "token", user.home_folder / "asked"
     user.sh(f"git remote add origin https://git.example/team/atlas.git; echo revoked > {file}")
     remote = GitRemote(user.top / ".git", "origin")
-    await connect(remote, GITEA, None, Tokens(file, CLOCK), USER, CLOCK)
+    await connect_to_forge(remote, GITEA, None, TokenFinder(file, CLOCK), USER, CLOCK)
     server = f'echo "$SWOOSH_GIT_CREDENTIAL" | tail -n 1 >> {asked}; grep -q {TOKEN} {asked} && exec git-upload-pack .'
     script(programs / "server", f"{server}; echo 'Authentication failed' >&2; exit 1")
     user.sh(f"git remote set-url origin .; git config remote.origin.uploadpack {programs / 'server'}")
@@ -151,17 +151,17 @@ async def test_an_ssh_alias_leads_to_its_forge(user, monkeypatch, host, answerin
     async def is_there(address, _send):
         return address.host == answering
 
-    monkeypatch.setattr("cluster.agents.forges.probing._is_there", is_there)
+    monkeypatch.setattr("cluster.agents.forges.probing._responds_as_forge", is_there)
     monkeypatch.delenv("GIT_SSH_COMMAND", raising=False)
     (user.home_folder / "ssh").write_text(SSH_SETTINGS)
     user.sh("git config core.sshCommand 'ssh -F ~/ssh'")
-    found = await find_forge_behind(f"git@{host}:team/atlas.git", None, None, Git(user.top), CLOCK)
+    found = await find_forge_behind_alias(f"git@{host}:team/atlas.git", None, None, Git(user.top), CLOCK)
     assert found.url == f"https://{site}/team/atlas"
 
 
 async def test_a_token_file_is_read_again_and_goes_to_no_host_that_only_a_project_names(tmp_path):
     file = tmp_path / "token"
-    tokens = Tokens(file, CLOCK)
+    tokens = TokenFinder(file, CLOCK)
     for text, why in (("\n", "is empty"), ("user: ada\ntoken: 1\n", "more than a token")):
         file.write_text(text)
         with pytest.raises(NoToken, match=why):
@@ -177,12 +177,14 @@ async def test_a_project_cannot_have_a_token_sent_over_plain_http(user, monkeypa
     monkeypatch.setenv("GITEA_HOST", "git.example")
     user.sh("git remote add origin http://git.example/team/atlas.git")
     with pytest.raises(NoToken, match="plain http"):
-        await connect(GitRemote(user.top / ".git", "origin"), GITEA, None, Tokens(None, CLOCK), PROJECT, CLOCK)
+        await connect_to_forge(
+            GitRemote(user.top / ".git", "origin"), GITEA, None, TokenFinder(None, CLOCK), PROJECT, CLOCK
+        )
 
 
 async def test_a_helper_for_all_projects_sends_nothing_to_a_host_that_a_project_names(user):
     user.sh(f"git remote add origin https://team.ghe.com/team/atlas.git; echo {TOKEN} > ~/token")
-    access, asked = ForgeAccess(Tokens(user.home_folder / "token", CLOCK)), client(Script())
+    access, asked = ForgeAccess(TokenFinder(user.home_folder / "token", CLOCK)), client(Script())
     helper = Helper(asked, projects_of, Settings(forge=access), CLOCK, print)
     with pytest.raises(NoToken, match="only a project names"):
         await helper._merge(_SharedStreamBoard(asked, "atlas", helper.clock, print), await user.home())
@@ -190,7 +192,7 @@ async def test_a_helper_for_all_projects_sends_nothing_to_a_host_that_a_project_
 
 async def test_the_released_option_serves_any_host_and_leaves_git_its_own_login(user):
     user.sh(f"git remote add origin https://git.example/team/atlas.git; echo {TOKEN} > ~/token")
-    access = ForgeAccess(Tokens(user.home_folder / "token", CLOCK), None, GITEA)
+    access = ForgeAccess(TokenFinder(user.home_folder / "token", CLOCK), None, GITEA)
     helper = Helper(client(Script()), projects_of, Settings(forge=access), CLOCK, print)
     connection = await helper._connect(GitRemote(user.top / ".git", "origin"), access)
     assert (connection.address.url, connection.git_uses_token) == ("https://git.example/team/atlas", False)
@@ -206,7 +208,7 @@ async def test_an_enterprise_host_is_recognized_and_the_rights_are_checked(user,
         async def rights_of(person):
             monkeypatch.setenv(variable, server.tokens[person])
             remote = GitRemote(user.top / ".git", "origin")
-            return await check_rights(await connect(remote, None, None, Tokens(None, CLOCK), USER, CLOCK))
+            return await check_rights(await connect_to_forge(remote, None, None, TokenFinder(None, CLOCK), USER, CLOCK))
 
         assert (await rights_of("ada")).user == "ada"
         with pytest.raises(Forbidden, match=f"{variable} belongs to eve"):
@@ -245,7 +247,9 @@ async def test_the_remote_is_the_shared_one_or_that_of_the_base_or_origin(user):
 async def test_git_gets_the_token_only_if_it_has_no_credentials(user, monkeypatch, url, api, helper, uses_token):
     monkeypatch.setenv("GITEA_TOKEN", TOKEN)
     user.sh(f"git remote add origin {url}; git config credential.helper '{helper}'")
-    connection = await connect(GitRemote(user.top / ".git", "origin"), GITEA, api, Tokens(None, CLOCK), USER, CLOCK)
+    connection = await connect_to_forge(
+        GitRemote(user.top / ".git", "origin"), GITEA, api, TokenFinder(None, CLOCK), USER, CLOCK
+    )
     assert connection.git_uses_token is uses_token
 
 

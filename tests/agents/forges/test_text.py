@@ -6,8 +6,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.agents.forges.policy.comments import Command, command_of, marked, marker_of, person
-from cluster.agents.forges.policy.items import Comment
+from cluster.agents.forges.policy.comments import (
+    CommentCommand,
+    add_marker,
+    format_forge_user,
+    parse_command,
+    parse_marker,
+)
+from cluster.agents.forges.policy.items import ForgeComment
 from cluster.agents.policy.inert_text import BREAK, block_quote, code_block, inert, inert_markdown
 
 ACTS = re.compile(
@@ -20,7 +26,7 @@ PIECES = ("Fixes", "close", "issue", ":", " ", "\n", "\r", "#1", "a/b", "https:/
 
 
 def comment(text):
-    return Comment("comment-1", "ada", 0, text)
+    return ForgeComment("comment-1", "ada", 0, text)
 
 
 @pytest.mark.parametrize(
@@ -47,7 +53,7 @@ def test_ordinary_text_stays_as_it_is(text):
 @given(st.lists(st.sampled_from(PIECES), max_size=12).map("".join))
 def test_nothing_is_left_to_act_on(text):
     assert not ACTS.search(inert(text))
-    assert marker_of(comment(inert(text))) is None and command_of(comment(inert(text))) is None
+    assert parse_marker(comment(inert(text))) is None and parse_command(comment(inert(text))) is None
 
 
 def test_a_second_call_changes_nothing():
@@ -67,24 +73,27 @@ def test_a_quotation_and_a_block_of_code_cannot_be_left():
 
 
 def test_only_a_marker_at_the_start_counts():
-    own = marked("question 1.2", "Which?")
-    assert marker_of(comment(own)) == "question 1.2"
-    assert marker_of(comment(f"> {own}\nThat one")) is None
+    own = add_marker("question 1.2", "Which?")
+    assert parse_marker(comment(own)) == "question 1.2"
+    assert parse_marker(comment(f"> {own}\nThat one")) is None
 
 
 @pytest.mark.parametrize(
     ("text", "command"),
     [
-        ("/swoosh retry", Command(is_retry=True, text="")),
-        (" /SWOOSH Retry:\nuse maps", Command(is_retry=True, text="use maps")),
-        ("/swoosh retrying is slow", Command(is_retry=False, text="retrying is slow")),
+        ("/swoosh retry", CommentCommand(is_retry=True, text="")),
+        (" /SWOOSH Retry:\nuse maps", CommentCommand(is_retry=True, text="use maps")),
+        ("/swoosh retrying is slow", CommentCommand(is_retry=False, text="retrying is slow")),
         ("/swooshed", None),
         ("> /swoosh retry", None),
     ],
 )
 def test_a_command_begins_its_comment(text, command):
-    assert command_of(comment(text)) == command
+    assert parse_command(comment(text)) == command
 
 
 def test_any_login_gives_a_name_that_the_log_accepts():
-    assert (person("gitea", "grace"), person("gitlab", "Zoë b")) == ("gitea:grace", "gitlab:Zo__b")
+    assert (format_forge_user("gitea", "grace"), format_forge_user("gitlab", "Zoë b")) == (
+        "gitea:grace",
+        "gitlab:Zo__b",
+    )

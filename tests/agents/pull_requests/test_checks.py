@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.forges.policy.branch_rules import BranchRules
-from cluster.agents.forges.policy.items import CheckState, ForgeCheck
+from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState
 from cluster.agents.policy.merging.problems import HEADINGS, Problem
 from cluster.agents.pull_requests.policy import blockers
 from cluster.agents.pull_requests.policy.checks import Below, standing
@@ -106,8 +106,12 @@ async def test_a_failure_waits_for_the_first_result_on_the_base(team):
 
 
 def test_a_failure_that_an_included_request_has_too_is_left_to_that_ones_agent():
-    failed = ForgeCheck("job-1", "tests", CheckState.FAILED, 1)
-    for state, is_own in ((CheckState.FAILED, False), (CheckState.PENDING, False), (CheckState.PASSED, True)):
+    failed = ForgeCheck("job-1", "tests", ForgeCheckState.FAILED, 1)
+    for state, is_own in (
+        (ForgeCheckState.FAILED, False),
+        (ForgeCheckState.PENDING, False),
+        (ForgeCheckState.PASSED, True),
+    ):
         below = Below(dependencies=[ForgeCheck("job-2", "tests", state, 1)])
         assert standing([failed], BranchRules(), below).failed == ((failed,) if is_own else ())
 

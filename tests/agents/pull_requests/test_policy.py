@@ -6,19 +6,19 @@ import msgspec
 import pytest
 
 from cluster.agents.forges.policy.branch_rules import BranchRules
-from cluster.agents.forges.policy.comments import marked
+from cluster.agents.forges.policy.comments import add_marker
 from cluster.agents.forges.policy.items import (
-    CheckState,
-    Comment,
-    Conversation,
-    Event,
-    EventKind,
     ForgeCheck,
-    Pull,
-    Review,
+    ForgeCheckState,
+    ForgeComment,
+    ForgeConversation,
+    ForgeEvent,
+    ForgeEventKind,
+    ForgePull,
+    ForgeReview,
+    ForgeReviews,
     ReviewComment,
     ReviewKind,
-    Reviews,
 )
 from cluster.agents.policy.attempts.replies import signal_in, summary_in
 from cluster.agents.pull_requests.policy import check_polling, description
@@ -42,11 +42,14 @@ from swoosh import limits
 from swoosh.state import BoardTask, Delivery, Finding, HandledEvents, LineComment, PullRequest, PullState, Wait
 
 FIRST, SECOND, URL = "a" * 40, "b" * 40, "https://forge.example/ada/atlas/pull/7"
-PULL = Pull(7, URL, PullState.OPEN, "swoosh/tasks/parser", "main", FIRST, "Parser", "Task: parser", "bot", 0)
+PULL = ForgePull(7, URL, PullState.OPEN, "swoosh/tasks/parser", "main", FIRST, "Parser", "Task: parser", "bot", 0)
 RULE, RELEASED = Delivery("github"), Delivery("github", reopens=True)
-CLOSING, REOPENING = Event("e1", EventKind.CLOSED, "grace", 50), Event("e2", EventKind.REOPENED, "grace", 60)
-FAILED = ForgeCheck("k1", "ci", CheckState.FAILED, 5, "3 tests failed")
-CHANGES = Review("r1", ReviewKind.CHANGES_REQUESTED, "grace", 2, "Use tabs")
+CLOSING, REOPENING = (
+    ForgeEvent("e1", ForgeEventKind.CLOSED, "grace", 50),
+    ForgeEvent("e2", ForgeEventKind.REOPENED, "grace", 60),
+)
+FAILED = ForgeCheck("k1", "ci", ForgeCheckState.FAILED, 5, "3 tests failed")
+CHANGES = ForgeReview("r1", ReviewKind.CHANGES_REQUESTED, "grace", 2, "Use tabs")
 LINE = ReviewComment("l1", "grace", 3, "Too vague", "parser.py", 12, "    x = 1")
 QUESTION = Wait("question", "Tabs or spaces?")
 
@@ -58,14 +61,14 @@ def task(state="ACCEPTED", recorded="open", commit=FIRST, handled=(), **more):
 
 
 def says(text, by="grace", at_ms=1):
-    return Comment(f"c{at_ms}", by, at_ms, text)
+    return ForgeComment(f"c{at_ms}", by, at_ms, text)
 
 
 def request(*items, state="open", head=FIRST, logs=None):
     def of(kind):
         return tuple(each for each in items if isinstance(each, kind))
 
-    said = Conversation(of(Event), of(Comment)), Reviews(of(Review), of(ReviewComment))
+    said = ForgeConversation(of(ForgeEvent), of(ForgeComment)), ForgeReviews(of(ForgeReview), of(ReviewComment))
     checks = standing(of(ForgeCheck), BranchRules(), Below())
     discussion = Discussion(*said, frozenset({"bot", "ada", "grace"}), checks, logs or {})
     return Request(replace(PULL, state=PullState(state), head=head), discussion)
@@ -88,12 +91,12 @@ def kind_of(action):
         (says("LGTM"), False),
         (says("/swoosh"), False),
         (says("> /swoosh add a test\n\nI agree"), False),
-        (says(marked("submission", "/swoosh done")), False),
+        (says(add_marker("submission", "/swoosh done")), False),
         (replace(CHANGES, kind=ReviewKind.APPROVED), False),
         (replace(CHANGES, kind=ReviewKind.COMMENTED, text=""), False),
         (replace(LINE, is_resolved=True), False),
-        (replace(FAILED, state=CheckState.PENDING), False),
-        (replace(FAILED, state=CheckState.NEUTRAL), False),
+        (replace(FAILED, state=ForgeCheckState.PENDING), False),
+        (replace(FAILED, state=ForgeCheckState.NEUTRAL), False),
         (replace(CHANGES, by="eve"), False),
         (replace(LINE, by="eve"), False),
         (says("/swoosh add a test", "eve"), False),
@@ -130,7 +133,7 @@ def test_a_message_names_file_and_line():
 
 
 def test_a_later_approval_takes_back_requested_changes():
-    approval = Review("r2", ReviewKind.APPROVED, "grace", 9, "")
+    approval = ForgeReview("r2", ReviewKind.APPROVED, "grace", 9, "")
     assert decide(task(), RULE, request(CHANGES, approval)) is None
     assert kind_of(decide(task(), RULE, request(CHANGES, replace(approval, by="ada")))) is RequestChanges
     assert kind_of(decide(task(), RULE, request(replace(approval, at_ms=1), CHANGES))) is RequestChanges
@@ -174,7 +177,7 @@ def test_a_stuck_task_says_so_once_and_is_retried_by_a_command():
     stuck = task("STUCK", reasons=("the tests fail",))
     notice = decide(stuck, RULE, request())
     assert "the tests fail" in notice.text
-    posted = says(marked(notice.marker, notice.text), "bot")
+    posted = says(add_marker(notice.marker, notice.text), "bot")
     assert decide(stuck, RULE, request(posted)) is None
     assert decide(stuck, RULE, request(replace(posted, by="eve"))) == notice
     retry = decide(stuck, RULE, request(posted, says("/swoosh retry with a table", at_ms=2)))
@@ -184,7 +187,7 @@ def test_a_stuck_task_says_so_once_and_is_retried_by_a_command():
 
 def test_only_a_command_after_the_question_answers_it():
     asking = task("STUCK", wait=QUESTION)
-    shown = says(marked(*description.stuck_notice(asking)), "bot", 5)
+    shown = says(add_marker(*description.stuck_notice(asking)), "bot", 5)
     assert kind_of(decide(asking, RULE, request(says("/swoosh add a test"), shown))) == "message"
     answer = decide(asking, RULE, request(shown, says("/swoosh Tabs", at_ms=6)))
     assert (kind_of(answer), answer.said.text) == ("answer", "Tabs")
@@ -226,7 +229,7 @@ def test_the_request_of_a_dropped_task_gets_a_comment_and_is_closed():
     dropped = task("DROPPED", note="Not needed")
     notice = decide(dropped, RULE, request())
     assert isinstance(notice, Post)
-    posted = says(marked(notice.marker, notice.text), "bot")
+    posted = says(add_marker(notice.marker, notice.text), "bot")
     assert decide(dropped, RULE, request(posted)) == Close()
     for since in (dropped, task("OPEN")):  # a retry in between is no reason to wait for a person
         assert decide(since, RULE, request(posted, CLOSING, state="closed")) == Record(FIRST, closed=True)
@@ -294,6 +297,6 @@ def test_a_summary_keeps_its_paragraphs_and_lacks_the_lines_for_swoosh():
 
 
 def test_checks_are_read_less_often_as_a_commit_ages():
-    running = [replace(FAILED, state=CheckState.PENDING)]
+    running = [replace(FAILED, state=ForgeCheckState.PENDING)]
     assert [check_polling.seconds_to_next_read(age, running) for age in (0, 400, 4_000)] == [5, 100, None]
     assert [check_polling.seconds_to_next_read(age, []) for age in (0, 40, 400)] == [5, 40, None]

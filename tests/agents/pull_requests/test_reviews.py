@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from cluster.agents.forges.github_style import quoted_lines
-from cluster.agents.forges.policy.items import Comment, Conversation, RangeStart, ReviewComment, Reviews
+from cluster.agents.forges.github_style import extract_quoted_lines
+from cluster.agents.forges.policy.items import ForgeComment, ForgeConversation, ForgeReviews, RangeStart, ReviewComment
 from cluster.agents.pull_requests.policy.feedback import Discussion, remarks
 from swoosh import limits
 from swoosh.state import BoardTask, HandledEvents
@@ -31,7 +31,7 @@ async def next_prompt(team):
 
 
 def said(*comments, task=TASK):
-    return remarks(task, Discussion(reviews=Reviews((), comments), writers=frozenset({"ada", "grace"})))
+    return remarks(task, Discussion(reviews=ForgeReviews((), comments), writers=frozenset({"ada", "grace"})))
 
 
 @both
@@ -102,14 +102,17 @@ def test_a_long_thread_keeps_the_reply_its_first_comment_and_its_last():
 
 
 def test_a_command_in_a_thread_of_gitlabs_conversation_brings_that_thread():
-    comments = (Comment("c1", "bot", 1, "A test is missing", "t"), Comment("c2", "bot", 2, "Unrelated"))
-    conversation = Conversation((), (*comments, Comment("c3", "ada", 3, "/swoosh Do that", "t")))
+    comments = (ForgeComment("c1", "bot", 1, "A test is missing", "t"), ForgeComment("c2", "bot", 2, "Unrelated"))
+    conversation = ForgeConversation((), (*comments, ForgeComment("c3", "ada", 3, "/swoosh Do that", "t")))
     (remark,) = remarks(TASK, Discussion(conversation, writers=frozenset({"ada"})))
     assert "A test is missing" in remark.text and "Unrelated" not in remark.text
 
 
 def test_a_range_has_the_code_of_its_side():
     hunk = "@@ -1,3 +1,3 @@\n one\n-two\n+zwei\n three\n\\ No newline at end of file"
-    assert (quoted_lines(hunk, 3), quoted_lines("@@ -1,2 +1 @@\n one\n-two", 2)) == ("one\nzwei\nthree", "one\ntwo")
+    assert (extract_quoted_lines(hunk, 3), extract_quoted_lines("@@ -1,2 +1 @@\n one\n-two", 2)) == (
+        "one\nzwei\nthree",
+        "one\ntwo",
+    )
     (remark,) = said(replace(LINE, start=RangeStart(9, removed=True)))
     assert 'on the lines from old line 9 to new line 12 of "parser.py"' in remark.text

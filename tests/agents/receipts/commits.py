@@ -7,8 +7,8 @@ import hashlib
 from msgspec.structs import replace
 
 from chaos.workload.receipts import KEYS, NAMES, message, receipt
-from cluster.agents.receipts.audit import MERGER_EMAIL, Demands, History, audit
-from cluster.agents.receipts.format import Commit
+from cluster.agents.receipts.audit import MERGER_EMAIL, AuditedHistory, AuditRequirements, audit_history
+from cluster.agents.receipts.format import RawCommit
 from cluster.agents.receipts.trust import parse_trust
 
 BASE, WORK, TREE, OTHER = (digit * 40 for digit in "1234")
@@ -17,7 +17,7 @@ ADMIN = KEYS["admin"].principal
 
 
 def commit(text, tree=TREE, parents=(), email="pat@example.org"):
-    return Commit(
+    return RawCommit(
         hashlib.sha256(repr((text, tree, parents)).encode()).hexdigest()[:40], tree, parents, email, text.encode()
     )
 
@@ -28,8 +28,8 @@ def merge(content=GOOD, *, tree=TREE, parents=(BASE, WORK), signer="helper"):
 
 def audited(*commits, trust=(ADMIN,), cut=(), **demands):
     """The audit of these commits, newest first."""
-    history = History([commits[0].id], {each.id: each for each in commits}, cut)
-    return audit(history, parse_trust(trust), Demands(**demands))
+    history = AuditedHistory([commits[0].id], {each.id: each for each in commits}, cut)
+    return audit_history(history, parse_trust(trust), AuditRequirements(**demands))
 
 
 def faults(*commits, **options):

@@ -9,10 +9,10 @@ from chaos.workload.receipts import KEYS, identity, message, receipt
 from cluster.agents.git.change_id import compute_fingerprints
 from cluster.agents.git.command import Git
 from cluster.agents.policy.commits.change_trailer import ChangeName
-from cluster.agents.receipts.change_format import signed_receipt
+from cluster.agents.receipts.change_format import sign_change_receipt
 from cluster.agents.receipts.history import read_history
 from cluster.agents.receipts.store import ReceiptStore
-from cluster.agents.receipts.text import audit_lines
+from cluster.agents.receipts.text import format_audit
 from tests.helpers.audits import audited
 from tests.helpers.workspaces import COMMIT, user
 
@@ -35,7 +35,7 @@ async def tasks(user):
 
 
 def shown(found):
-    return "\n".join(audit_lines(found, all_others=False))
+    return "\n".join(format_audit(found, all_others=False))
 
 
 def codes(found):
@@ -122,7 +122,7 @@ async def test_only_a_trusted_signature_gives_a_change_a_receipt(user, tasks, na
     commit_as(user, tasks, "touch other", "one")
     changes = await compute_fingerprints(Git(user.top), [user.sh("git rev-parse HEAD~ HEAD").split()])
     merge = (await read_history(user.top, ["swoosh/merged"])).commits[tasks["one"].merged]
-    wrong = signed_receipt(merge, changes, (identity(named, "admin", None),), KEYS["stranger"].sign_statement)
+    wrong = sign_change_receipt(merge, changes, (identity(named, "admin", None),), KEYS["stranger"].sign_statement)
     await ReceiptStore(user.top).add([wrong, wrong[:-9], b""])
     assert codes(await audited(user)) == [code]
 

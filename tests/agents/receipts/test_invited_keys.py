@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from chaos.workload.receipts import KEYS, NAMES, PROJECT
-from cluster.agents.receipts.format import Certificate, Identity
+from cluster.agents.receipts.format import ReceiptCertificate, ReceiptIdentity
 from swoosh import delegation, principal, statements
 from swoosh.client import Key
 from swoosh.proposal import CLUSTER
@@ -18,8 +18,10 @@ ADA, BO = (delegation.agent_of(GRACE, name) for name in ("ada", "bo"))
 
 def entry(key, identity, issuer, place):
     statement = statements.identity(key.principal, identity.name, identity.roles, identity.projects)
-    certificate = Certificate(NAMES.index(place), bytes.fromhex(issuer.sign_statement(statement)))
-    return Identity(principal.key_of(key.principal), identity.name, identity.roles, identity.projects, (certificate,))
+    certificate = ReceiptCertificate(NAMES.index(place), bytes.fromhex(issuer.sign_statement(statement)))
+    return ReceiptIdentity(
+        principal.key_of(key.principal), identity.name, identity.roles, identity.projects, (certificate,)
+    )
 
 
 def chain(invitation=INVITATION, grace=GRACE, bo=BO, merger="helper", inviter=KEYS["admin"]):

@@ -16,11 +16,11 @@ from msgspec.structs import replace
 
 from chaos.workload.receipts import KEYS, approval, identity, receipt
 from cluster.agents.policy.rules import LOWERED
-from cluster.agents.receipts.audit import MERGER_EMAIL, work_of
-from cluster.agents.receipts.evidence import with_evidence
-from cluster.agents.receipts.format import Identity, parse_commit, with_receipt
-from cluster.agents.receipts.text import audit_lines
-from cluster.agents.receipts.writing import evidence_of, without_secrets
+from cluster.agents.receipts.audit import MERGER_EMAIL, filter_by_agent
+from cluster.agents.receipts.evidence import append_evidence
+from cluster.agents.receipts.format import ReceiptIdentity, append_receipt, parse_commit
+from cluster.agents.receipts.text import format_audit
+from cluster.agents.receipts.writing import build_receipt_evidence, mask_secrets
 from swoosh.state import BoardTask, EvidenceRun, Finding
 from tests.agents.receipts.commits import ADMIN, BASE, GOOD, OTHER, TREE, WORK, audited, commit, faults, having, merge
 
@@ -28,7 +28,7 @@ SAMPLE = Path(__file__).with_name("receipt-v1.txt")
 
 
 def shown(found):
-    return "\n".join(audit_lines(found, all_others=False))
+    return "\n".join(format_audit(found, all_others=False))
 
 
 def approved(*names, reason="", **changes):
@@ -136,7 +136,7 @@ def test_the_approvals_of_a_carried_change_are_those_of_its_submission():
     def carried(submission):
         sign = KEYS["helper"].sign_statement
         return commit(
-            with_receipt("Merge", GOOD, TREE, [BASE, OTHER], sign, submission=submission), TREE, (BASE, OTHER)
+            append_receipt("Merge", GOOD, TREE, [BASE, OTHER], sign, submission=submission), TREE, (BASE, OTHER)
         )
 
     assert audited(carried(WORK), approvals=1).ok
@@ -146,8 +146,8 @@ def test_the_approvals_of_a_carried_change_are_those_of_its_submission():
 def test_findings_are_signed_and_shown_before_the_merges():
     findings = Finding("denied_commands", ("TOKEN=hunter2 make",)), Finding("tests_lost", ("fixes #1\n", *"abc"), 2)
     task = BoardTask("Parse", findings=findings, runs=(EvidenceRun("submission", "passed", 7),))
-    text = with_evidence("Merge\n\nTask: parser", evidence_of(task))
-    signed = with_receipt(text, GOOD, TREE, [BASE, WORK], KEYS["helper"].sign_statement)
+    text = append_evidence("Merge\n\nTask: parser", build_receipt_evidence(task))
+    signed = append_receipt(text, GOOD, TREE, [BASE, WORK], KEYS["helper"].sign_statement)
     found = audited(commit(signed, TREE, (BASE, WORK)))
     assert found.ok and "#1" not in signed
     assert shown(found).splitlines()[3].endswith("parser: tests no longer run: fixes #1 and 5 more")
@@ -187,7 +187,7 @@ def test_a_helper_cannot_make_itself_an_admin_or_name_somebody_without_a_key():
     content = having(helper=claimed, bo=identity("bo", "agent", None))
     limited = f"{KEYS['helper'].principal}=proposer:execution"
     assert faults(merge(content)) == faults(merge(content), trust=(ADMIN, limited)) == ["unknown_key"]
-    keyless = replace(having(olga=Identity(b"", "whoosh:olga", (), ())), authors=(1, 3))
+    keyless = replace(having(olga=ReceiptIdentity(b"", "whoosh:olga", (), ())), authors=(1, 3))
     assert faults(merge(keyless)) == ["unknown_key"]
     assert faults(merge(keyless), trust=[KEYS["helper"].principal]) == []
 
@@ -240,8 +240,8 @@ def test_other_commits_are_listed_and_those_of_a_submission_are_not():
     assert [each.origin for each in found.others] == ["commit", "commit", "base_merge", "task_merge", "merge"]
     assert faults(*commits, strict=True) == ["no_receipt"] * 5
     for agent, counts in {"ada": (1, 0), "bo": (1, 1), "cy-laptop": (0, 1), "helper": (0, 0)}.items():
-        assert (len(work_of(found, agent).merges), len(work_of(found, agent).others)) == counts
-    assert work_of(found, KEYS["ada"].principal).merges == found.merges
+        assert (len(filter_by_agent(found, agent).merges), len(filter_by_agent(found, agent).others)) == counts
+    assert filter_by_agent(found, KEYS["ada"].principal).merges == found.merges
 
 
 @pytest.mark.parametrize(
@@ -319,4 +319,4 @@ def test_the_manual_is_enough_to_verify_a_receipt():
     ],
 )
 def test_likely_secrets_in_commands_stay_out_of_receipts(command, expected):
-    assert without_secrets(command) == (expected or command)
+    assert mask_secrets(command) == (expected or command)

@@ -17,9 +17,9 @@ from urllib.parse import parse_qsl, unquote, urlencode, urlsplit
 
 from aiohttp import web
 
-from cluster.agents.forges.address import address_of
-from cluster.agents.forges.registry import FORGES, forge_of
-from cluster.agents.forges.transport import NoAnswer, Request
+from cluster.agents.forges.address import derive_forge_address
+from cluster.agents.forges.registry import FORGES, create_forge_client
+from cluster.agents.forges.transport import ForgeRequest, NoResponse
 from swoosh.client.transport import Reply
 from tests.helpers.forge_servers.model import ForgeModel
 from tests.helpers.web import served
@@ -73,7 +73,7 @@ class ForgeServer(ForgeModel):
         requests: method and URL of each that has arrived.
         tokens: the token of each person.
         page_size_max: the most items on a page, whatever is asked for.
-        interfere: gets each request first. It may return a reply instead of the forge's, or raise `NoAnswer`.
+        interfere: gets each request first. It may return a reply instead of the forge's, or raise `NoResponse`.
         is_down: whether no connection can be made.
         lose_answers: how many of the next writes take effect without an answer.
     """
@@ -111,19 +111,23 @@ class ForgeServer(ForgeModel):
         async def find_token():
             return token or self.tokens[user]
 
-        address, clock = address_of(self.kind, remote or self.remote, self.api), _WithoutSleep(self.clock)
+        address, clock = derive_forge_address(self.kind, remote or self.remote, self.api), _WithoutSleep(self.clock)
         is_served = self.site.startswith("http://127.0.0.1:")
-        return forge_of(address, find_token, clock) if is_served else forge_of(address, find_token, clock, self.send)
+        return (
+            create_forge_client(address, find_token, clock)
+            if is_served
+            else create_forge_client(address, find_token, clock, self.send)
+        )
 
     @asynccontextmanager
     async def served(self):
         """Listen on loopback. `site`, `remote` and `api` then have that address."""
 
         async def handle(asked):
-            request = Request(asked.method, self.site + asked.raw_path, asked.headers, await asked.read())
+            request = ForgeRequest(asked.method, self.site + asked.raw_path, asked.headers, await asked.read())
             try:
                 reply = await self.send(request)
-            except NoAnswer:
+            except NoResponse:
                 asked.transport.abort()
                 return web.Response()
             return web.Response(status=reply.status, headers=reply.headers, body=reply.body)
@@ -134,14 +138,14 @@ class ForgeServer(ForgeModel):
             yield self
 
     async def send(self, request):
-        """As `transport.Send`."""
+        """As `transport.SendRequest`."""
         if self.is_down:
-            raise NoAnswer("cannot be reached.")
+            raise NoResponse("cannot be reached.")
         self.requests.append((request.method, request.url))
         reply = self.interfere(request) or self._answer(request)
         if self.lose_answers and self.writes[-1:] == self.requests[-1:]:
             self.lose_answers -= 1
-            raise NoAnswer("has not answered in time.")
+            raise NoResponse("has not answered in time.")
         body = reply.body[-request.tail_bytes :] if request.tail_bytes else reply.body
         return Reply(reply.status, {"date": formatdate(self.now_ms // 1000, usegmt=True), **reply.headers}, body)
 

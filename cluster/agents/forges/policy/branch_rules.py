@@ -1,4 +1,4 @@
-"""What a forge demands before it merges a pull request into a branch."""
+"""Describes the rules that a pull request must satisfy before a forge merges it into a branch."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ _ALTERNATIVES = re.compile(r"\{([^{}]*)\}")
 _SPELLINGS_MAX = 256
 
 
-class Unread(Enum):
-    """Which of a branch's rules the token may not read."""
+class UnreadableRules(Enum):
+    """Says which of a branch's rules the token may not read."""
 
     SIGNATURES = auto()
     ALL = auto()
@@ -20,15 +20,18 @@ class Unread(Enum):
 
 @dataclass(frozen=True, slots=True)
 class RulesForbidden:
-    """The token may not read some rules. ``message`` says so, with what SWOOSH assumes and what the user can do."""
+    """Reports that the token may not read some rules of a branch.
 
-    unread: Unread
+    ``message`` tells the user so, and says what SWOOSH assumes and what they can do.
+    """
+
+    unread: UnreadableRules
     message: str
 
     @classmethod
-    def of(cls, unread: Unread, forge: str, branch: str, right: str) -> RulesForbidden:
-        """``right`` is what the token lacks."""
-        if unread is Unread.ALL:
+    def create(cls, unread: UnreadableRules, forge: str, branch: str, right: str) -> RulesForbidden:
+        """Build the report and its message. ``right`` is the permission that the token lacks."""
+        if unread is UnreadableRules.ALL:
             what = f"the rules of {branch}, so every check counts and no signature is taken to be required"
             return cls(unread, f"{forge} does not let the token read {what}. Give the token {right}.")
         what = f"whether {branch} requires signed commits, so it is assumed not to"
@@ -37,12 +40,12 @@ class RulesForbidden:
 
 @dataclass(frozen=True, slots=True)
 class BranchRules:
-    """The rules of a base branch, as far as the token may read them.
+    """The protection rules of a base branch, as far as the token may read them.
 
     Attributes:
-        required_checks: the names of the checks that must pass. GitLab names none: it requires a whole pipeline.
-        are_patterns: whether those are glob patterns, as at Gitea.
-        forbidden: set if there may be more rules than these.
+        required_checks: the names of the checks that must pass. GitLab names none, since it requires a whole pipeline.
+        are_patterns: whether those names are glob patterns, as at Gitea.
+        forbidden: set if the token may not read all rules, so that there may be more.
     """
 
     required_checks: tuple[str, ...] = ()
@@ -51,20 +54,20 @@ class BranchRules:
     forbidden: RulesForbidden | None = None
 
     def requires(self, check: str) -> bool:
-        """Whether the check of this name must pass."""
+        """Return whether the check with this name must pass."""
         if not self.are_patterns:
             return check in self.required_checks
-        return any(fnmatchcase(check, each) for pattern in self.required_checks for each in _spellings(pattern))
+        return any(fnmatchcase(check, each) for pattern in self.required_checks for each in _expand_pattern(pattern))
 
 
-def _spellings(pattern: str) -> list[str]:
-    """A glob pattern of Gitea as patterns of ``fnmatch``, which knows neither ``{a,b}`` nor the backslash."""
-    escaped = re.sub(r"\\(.)", lambda found: f"[{found[1]}]" if found[1] in "*?[" else found[1], pattern)
+def _expand_pattern(pattern: str) -> list[str]:
+    """Convert a glob pattern of Gitea into patterns for ``fnmatch``, which supports neither ``{a,b}`` nor escapes."""
+    escaped = re.sub(r"\\(.)", lambda match: f"[{match[1]}]" if match[1] in "*?[" else match[1], pattern)
     done, pending = list[str](), [escaped]
     while pending and len(done) < _SPELLINGS_MAX:
         each = pending.pop()
-        if found := _ALTERNATIVES.search(each):
-            pending += (each[: found.start()] + one + each[found.end() :] for one in found[1].split(","))
+        if match := _ALTERNATIVES.search(each):
+            pending += (each[: match.start()] + one + each[match.end() :] for one in match[1].split(","))
         else:
             done.append(each)
     return done

@@ -5,7 +5,7 @@ from __future__ import annotations
 from swoosh.state import BoardTask, HandledEvents
 
 
-def undated(task: BoardTask, event: str) -> dict[str, int]:
-    """An event for which the forge gives no time. It gets that of the newest handled one."""
+def make_undated_event(task: BoardTask, event: str) -> dict[str, int]:
+    """Return the entry for an event that has no time at the forge. It gets the time of the newest handled event."""
     handled = task.handled or HandledEvents()
     return {event: max([handled.before_ms, *handled.latest.values()])}

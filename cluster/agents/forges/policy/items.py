@@ -1,11 +1,11 @@
-"""What a forge says about a repository, in the same form for GitHub, GitLab and Gitea.
+"""Defines the items of a forge, such as issues and pull requests, in one form for GitHub, GitLab and Gitea.
 
 Times are in milliseconds by the forge's clock, and are only compared with each other. The ``id`` of an event, a
-comment, a review or a check is unique among all of these in a repository, such as ``comment-41``.
+comment, a review or a check, such as ``comment-41``, is unique among all of these in a repository.
 
-``updated_ms`` is only for following changes. A forge's own time of an item hides a second change in the same second,
-and at GitLab a comment in the same minute. So ``updated_ms`` begins a few seconds before that time, and moves on from
-read to read until no change can be hidden any more.
+``updated_ms`` serves only to poll for changes. A forge's own timestamp of an item does not show a second change in the
+same second, or at GitLab a comment in the same minute. So ``updated_ms`` starts a few seconds before that timestamp,
+and advances from read to read until no change can be hidden any more.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from swoosh.state import PullState
 
 
 @dataclass(frozen=True, slots=True)
-class Repository:
-    """A repository, and what the token's ``user`` may do there.
+class ForgeRepository:
+    """A repository at a forge, and what the token's ``user`` may do there.
 
     ``addresses`` are its clone URL, its page and its SSH address, as the forge gives them.
     """
@@ -32,8 +32,8 @@ class Repository:
 
 
 @dataclass(frozen=True, slots=True)
-class Issue:
-    """An issue as it is now. Its ``labels`` are in lower case."""
+class ForgeIssue:
+    """The current state of an issue at a forge. Its ``labels`` are in lower case."""
 
     number: int
     url: str
@@ -45,27 +45,27 @@ class Issue:
     updated_ms: int
 
 
-class EventKind(Enum):
-    """What has happened to an issue or a pull request."""
+class ForgeEventKind(Enum):
+    """The kind of an event at an issue or a pull request."""
 
     LABELLED = auto()
     UNLABELLED = auto()
     CLOSED = auto()
     REOPENED = auto()
     QUEUED = auto()
-    """It was added to the forge's merge queue, which GitLab calls a merge train."""
+    """The pull request was added to the forge's merge queue, which GitLab calls a merge train."""
     DEQUEUED = auto()
 
 
 @dataclass(frozen=True, slots=True)
-class Event:
-    """Something that ``by`` has done to an issue or a pull request. Only events about a label have a ``label``.
+class ForgeEvent:
+    """An action of the user ``by`` on an issue or a pull request.
 
-    Only GitLab gives a ``reason``, for a removal from its merge queue.
+    Only events about a label have a ``label``. Only GitLab gives a ``reason``, for a removal from its merge queue.
     """
 
     id: str
-    kind: EventKind
+    kind: ForgeEventKind
     by: str
     at_ms: int
     label: str | None = None
@@ -73,10 +73,10 @@ class Event:
 
 
 @dataclass(frozen=True, slots=True)
-class Comment:
+class ForgeComment:
     """A comment in the conversation of an issue or a pull request.
 
-    Only at GitLab can it be in a ``thread``, and only then is ``edited_ms`` given.
+    Only at GitLab can it be part of a ``thread``, and only then is ``edited_ms`` set.
     """
 
     id: str
@@ -88,21 +88,22 @@ class Comment:
 
 
 @dataclass(frozen=True, slots=True)
-class Conversation:
+class ForgeConversation:
     """The events and comments of an issue or a pull request, oldest first."""
 
-    events: tuple[Event, ...] = ()
-    comments: tuple[Comment, ...] = ()
+    events: tuple[ForgeEvent, ...] = ()
+    comments: tuple[ForgeComment, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Pull:
-    """A pull request from ``branch``, whose newest commit is ``head``.
+class ForgePull:
+    """A pull request at a forge, from ``branch`` into ``base``.
 
-    Once it is merged, ``merged`` is the commit to which that has moved the base: the merge commit, the squashed commit,
-    the last of the rebased commits, or ``head`` after a fast-forward. No forge tells which of these it is.
+    ``head`` is the branch's newest commit, or None if the forge no longer knows it. ``is_from_fork`` means that the
+    branch is in another repository.
 
-    One whose branch is in another repository ``is_from_fork``. ``head`` is None if the forge no longer knows it.
+    Once the request is merged, ``merged`` is the commit to which the base has moved: the merge commit, the squashed
+    commit, the last of the rebased commits, or ``head`` after a fast-forward. No forge says which of these it is.
     """
 
     number: int
@@ -129,10 +130,10 @@ class ReviewKind(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Review:
-    """A review that has been submitted and not dismissed. ``commit`` is what it saw, if the forge tells that.
+class ForgeReview:
+    """A review that has been submitted and not dismissed. ``commit`` is the reviewed commit, if the forge names it.
 
-    With ``by_writer``, the forge says that its author had the right to approve the request, as only Gitea does.
+    ``by_writer`` means that the forge confirms the author's right to approve the request. Only Gitea does that.
     """
 
     id: str
@@ -146,7 +147,7 @@ class Review:
 
 @dataclass(frozen=True, slots=True)
 class RangeStart:
-    """The first of several lines. With ``removed``, it is one of the file before the change."""
+    """The first line of a comment's range. With ``removed``, the number refers to the file before the change."""
 
     line: int
     removed: bool = False
@@ -154,13 +155,15 @@ class RangeStart:
 
 @dataclass(frozen=True, slots=True)
 class ReviewComment:
-    """A comment on a line of a pull request; on the whole file if ``line`` is 0. See ``swoosh.state.LineComment``.
+    """A comment on a line of a pull request, or on the whole file if ``line`` is 0.
+
+    See also ``swoosh.state.LineComment``.
 
     Attributes:
-        start: where it begins, if it is on several lines. ``line`` is the last of them.
-        thread: is the same for a comment and the replies to it.
-        edited_ms: when it may last have been edited.
-        is_optional: it came with an approval, or with a review that was dismissed.
+        start: the first line, if the comment covers several. ``line`` is then the last.
+        thread: an id that a comment shares with the replies to it.
+        edited_ms: the latest time at which it may have been edited.
+        is_optional: whether it came with an approval, or with a review that was dismissed.
     """
 
     id: str
@@ -179,44 +182,44 @@ class ReviewComment:
 
 
 @dataclass(frozen=True, slots=True)
-class Reviews:
+class ForgeReviews:
     """The reviews of a pull request and their comments on lines, oldest first."""
 
-    reviews: tuple[Review, ...] = ()
+    reviews: tuple[ForgeReview, ...] = ()
     comments: tuple[ReviewComment, ...] = ()
 
 
-class CheckState(Enum):
-    """How a check at the forge stands. One that was skipped is neutral."""
+class ForgeCheckState(Enum):
+    """The state of a CI check at the forge. A skipped check is neutral."""
 
     PENDING = auto()
     PASSED = auto()
     FAILED = auto()
     NEUTRAL = auto()
     STOPPED = auto()
-    """It has timed out, was cancelled, or could not run. GitHub Actions calls the first two the same."""
+    """The check has timed out, was cancelled, or could not run. GitHub Actions reports the first two alike."""
     AWAITS_APPROVAL = auto()
 
 
 class MayFail(Enum):
-    """Whether a job is allowed to fail."""
+    """Says whether a CI job is allowed to fail."""
 
     NO = auto()
     YES = auto()
     NOT_YET_KNOWN = auto()
-    """GitHub shows it only when the job's workflow has ended."""
+    """GitHub shows this only when the job's workflow has ended."""
 
 
 @dataclass(frozen=True, slots=True)
 class ForgeCheck:
     """The latest run of one commit status, check run or CI job. A new run has a new ``id``.
 
-    With ``is_workflow``, it stands for a whole workflow whose jobs have not been made.
+    With ``is_workflow``, it stands for a whole workflow whose jobs have not been created.
     """
 
     id: str
     name: str
-    state: CheckState
+    state: ForgeCheckState
     at_ms: int
     summary: str = ""
     url: str | None = None

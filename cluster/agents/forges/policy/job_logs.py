@@ -1,7 +1,7 @@
-"""Finds the part of a CI job's log that has the error.
+"""Finds the part of a CI job's log that shows the error.
 
-The end of a log is rarely that part. After the step that has failed, a runner uploads files, prints the logs of
-services and cleans up. Within that step, many test runners go on for a long time after a failure.
+The end of a log is rarely that part. After the failed step, a runner uploads files, prints the logs of services and
+cleans up. Within that step, many test runners continue for a long time after a failure.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import re
 from cluster.agents.policy.text import as_shown
 
 LOG_CHARS = 64 << 10
-"""The most that a forge's client gives of a log."""
+"""The maximum length of the log excerpt that a forge's client returns."""
 GAP = "[…]"
 _SEARCHED_CHARS, _LINE_CHARS = 1 << 20, 400
 _LINES_BEFORE, _LINES_AFTER = 3, 6
@@ -28,28 +28,30 @@ _ERROR = re.compile(
 )
 
 
-def failed_steps(log: str) -> str:
-    """Of a log of GitHub Actions or Gitea Actions, the steps that have failed. All of it, if it marks none."""
+def extract_failed_steps(log: str) -> str:
+    """Return the failed steps from a log of GitHub Actions or Gitea Actions, or the whole log if it marks none."""
     main = log.partition(_ACTIONS_CLEANUP)[0]
     marker = _ACTIONS_ERROR if _ACTIONS_ERROR in log else _GITEA_FAILURE
     first, *steps = (main if marker in main else log).split(_ACTIONS_STEP)
-    failed = [_up_to(marker, each) for each in (first, *(f"Run {step}" for step in steps)) if marker in each]
-    return _fitted(_ACTIONS_TIME.sub("", ("\n".join(failed) or log)[-_SEARCHED_CHARS:]))
+    failed = [_cut_after_marker(marker, each) for each in (first, *(f"Run {step}" for step in steps)) if marker in each]
+    return _clean_and_shorten(_ACTIONS_TIME.sub("", ("\n".join(failed) or log)[-_SEARCHED_CHARS:]))
 
 
-def failed_script(log: str) -> str:
-    """Of a log of GitLab's runner, all before its cleaning up, and its last line."""
+def extract_failed_script(log: str) -> str:
+    """Return the part of a GitLab job's log before the runner's cleanup, and the line with the job's result."""
     if cleanup := _GITLAB_CLEANUP.search(log):
         log = "\n".join((log[: cleanup.start()], *_GITLAB_RESULT.findall(log, cleanup.start())[-1:]))
-    return _fitted(_GITLAB_SECTION.sub("", _GITLAB_TIME.sub("", log[-_SEARCHED_CHARS:])))
+    return _clean_and_shorten(_GITLAB_SECTION.sub("", _GITLAB_TIME.sub("", log[-_SEARCHED_CHARS:])))
 
 
-def excerpt(text: str, chars: int) -> str:
-    """At most ``chars`` of a text: its end, and before that the first lines that look like errors, with their
-    neighbours. ``GAP`` stands for what is left out."""
+def excerpt_log(text: str, chars: int) -> str:
+    """Shorten a log to at most ``chars``. Keep its end, and the first lines that look like errors with their context.
+
+    ``GAP`` marks what is left out.
+    """
     if len(text) <= chars:
         return text
-    lines, kept, size = [_shortened(each) for each in text.split("\n")], set[int](), len(GAP)
+    lines, kept, size = [_shorten_line(each) for each in text.split("\n")], set[int](), len(GAP)
 
     def keep(number: int, most: int) -> bool:
         nonlocal size
@@ -77,16 +79,16 @@ def excerpt(text: str, chars: int) -> str:
     return "\n".join(lines[n] if n == 0 or n - 1 in kept else f"{GAP}\n{lines[n]}" for n in sorted(kept))
 
 
-def _up_to(marker: str, step: str) -> str:
-    """A step as far as the last line that has the marker."""
+def _cut_after_marker(marker: str, step: str) -> str:
+    """Return a step's log up to and including the last line that contains the marker."""
     end = step.find("\n", step.rindex(marker))
     return step if end < 0 else step[:end]
 
 
-def _fitted(log: str) -> str:
-    return excerpt("\n".join(filter(None, as_shown(log).split("\n"))), LOG_CHARS)
+def _clean_and_shorten(log: str) -> str:
+    return excerpt_log("\n".join(filter(None, as_shown(log).split("\n"))), LOG_CHARS)
 
 
-def _shortened(line: str) -> str:
+def _shorten_line(line: str) -> str:
     half = _LINE_CHARS // 2
     return line if len(line) <= _LINE_CHARS else f"{line[:half]}{GAP}{line[-half:]}"

@@ -1,4 +1,4 @@
-"""How often a forge is asked what has changed, and how often it is written to."""
+"""Decides how often a forge is polled for changes, and how often SWOOSH may write to it."""
 
 from __future__ import annotations
 
@@ -10,18 +10,19 @@ WRITES_AT_ONCE, WRITE_SECONDS = 60, 10.0
 
 
 def poll_seconds(quiet_seconds: float) -> float:
-    """The time until the next poll, if neither the board nor the forge has changed for ``quiet_seconds``.
+    """Return the time until the next poll, if neither the board nor the forge has changed for ``quiet_seconds``.
 
-    People often react soon after a change, so a reaction waits for at most a quarter of the time that it took.
+    People often react soon after a change, so the interval is a quarter of the quiet time, within fixed limits.
     """
     return min(max(quiet_seconds / 4, SECONDS_MIN), SECONDS_MAX)
 
 
 @dataclass(frozen=True, slots=True)
 class WriteAllowance:
-    """Spaces out comments: ``WRITES_AT_ONCE`` in a row, and then one every ``WRITE_SECONDS``.
+    """Limits the rate of comments: ``WRITES_AT_ONCE`` in a burst, and then one every ``WRITE_SECONDS``.
 
-    GitHub throttles a user who writes more than 80 a minute or 500 an hour. ``full_at`` is when none is used up.
+    GitHub throttles a user who writes more than 80 a minute or 500 an hour. ``full_at`` is the time at which the whole
+    burst is available again.
     """
 
     full_at: float = -math.inf
@@ -32,5 +33,5 @@ class WriteAllowance:
         return self.full_at - (WRITES_AT_ONCE - 1) * WRITE_SECONDS
 
     def after_write(self, now: float) -> WriteAllowance:
-        """What is left after a write at this time."""
+        """Return the allowance that remains after a write at this time."""
         return WriteAllowance(max(self.full_at, now) + WRITE_SECONDS)

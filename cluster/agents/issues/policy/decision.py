@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from cluster.agents.forges.policy.comments import command_of, marker_of
-from cluster.agents.forges.policy.handled_events import undated
-from cluster.agents.forges.policy.items import Comment, Event, EventKind
+from cluster.agents.forges.policy.comments import parse_command, parse_marker
+from cluster.agents.forges.policy.handled_events import make_undated_event
+from cluster.agents.forges.policy.items import ForgeComment, ForgeEvent, ForgeEventKind
 from cluster.agents.issues.policy.issue_tasks import (
     CLOSED,
     REOPENED,
@@ -97,7 +97,7 @@ def steps(
             yield from _closing_and_reopening(view, task, may_drop=may_drop)
         yield from _text(view, task)
         yield from _comments(view, task)
-    elif may_drop and not _has_handled(task, gone := undated(task, "gone")):
+    elif may_drop and not _has_handled(task, gone := make_undated_event(task, "gone")):
         yield Steer(SteeringAction.DROP, gone, text=GONE)
 
 
@@ -139,7 +139,7 @@ def is_kept_for_its_pull(view: IssueView, task: BoardTask) -> bool:
     """
     if task.is_finished or not (task.open_pull_request and view.is_outside and view.counts_as_closed(task)):
         return False
-    closings = (each for each in view.conversation.events if each.kind is EventKind.CLOSED)
+    closings = (each for each in view.conversation.events if each.kind is ForgeEventKind.CLOSED)
     return not _unhandled(task, *(each for each in closings if each.by != view.issue.author))
 
 
@@ -148,7 +148,7 @@ def _closing_and_reopening(view: IssueView, task: BoardTask, *, may_drop: bool) 
     events = _unhandled(task, closing, reopening)
     if view.counts_as_closed(task) and not task.is_finished:
         if closing is None or (reopening and not view.issue.is_open):  # the conversation does not show it yet
-            closing, events = None, undated(task, "closed")
+            closing, events = None, make_undated_event(task, "closed")
         is_new = closing.id in events if closing else not _has_handled(task, events)
         if is_new and may_drop:
             yield Steer(SteeringAction.DROP, events, closing.by if closing else None, CLOSED)
@@ -162,7 +162,7 @@ def _closing_and_reopening(view: IssueView, task: BoardTask, *, may_drop: bool) 
         yield Steer(SteeringAction.NOTHING, events)
 
 
-def _retries(task: BoardTask, reopening: Event) -> bool:
+def _retries(task: BoardTask, reopening: ForgeEvent) -> bool:
     """Whether the task had come to rest before its issue was opened again. If not, a webhook may have acted on that.
 
     The forge's clock is compared with the log's only if nothing else shows the order. A merge at the forge may have
@@ -215,7 +215,7 @@ def question_marker(task: BoardTask) -> str | None:
             return None
 
 
-def taken_answer(view: IssueView, task: BoardTask) -> tuple[Comment, str] | None:
+def taken_answer(view: IssueView, task: BoardTask) -> tuple[ForgeComment, str] | None:
     """The comment that has answered the agent's last question in free words, and those words.
 
     None if the answer came from elsewhere, or can no longer be corrected by the next comment.
@@ -225,7 +225,7 @@ def taken_answer(view: IssueView, task: BoardTask) -> tuple[Comment, str] | None
     request, comments = task.request, view.conversation.comments
     answers = [each.answer for each in (task.answers or ())[-1:]]
     answers += [request.answer] if request and request.answer and not request.choices else []
-    questions = [each for each in view.own_comments if (marker_of(each) or "").startswith("question ")]
+    questions = [each for each in view.own_comments if (parse_marker(each) or "").startswith("question ")]
     steering = view.steering_comments
     for comment in comments[comments.index(questions[-1]) :] if questions else ():
         if comment in steering and task.has_handled(comment.id, comment.at_ms) and _words(comment) in answers:
@@ -238,7 +238,7 @@ def _comments(view: IssueView, task: BoardTask) -> Iterator[Step]:
     new = [each for each in view.steering_comments if not task.has_handled(each.id, each.at_ms)]
     if task.is_finished:
         for comment in new:
-            command = command_of(comment)
+            command = parse_command(comment)
             if command and command.is_retry and view.issue.is_open and comment.at_ms > task.since_ms:
                 yield _for_comment(view, task, comment)
     elif skipped := new[:-BACKLOG][:_EVENTS_AT_ONCE]:
@@ -247,8 +247,8 @@ def _comments(view: IssueView, task: BoardTask) -> Iterator[Step]:
         yield from (_for_comment(view, task, comment) for comment in new)
 
 
-def _for_comment(view: IssueView, task: BoardTask, comment: Comment) -> Steer:
-    command, events = command_of(comment), {comment.id: comment.at_ms}
+def _for_comment(view: IssueView, task: BoardTask, comment: ForgeComment) -> Steer:
+    command, events = parse_command(comment), {comment.id: comment.at_ms}
     text = _words(comment)
     if command and command.is_retry:
         if task.state == TaskState.STUCK or task.is_finished:
@@ -258,7 +258,7 @@ def _for_comment(view: IssueView, task: BoardTask, comment: Comment) -> Steer:
     return Steer(SteeringAction.MESSAGE if text else SteeringAction.NOTHING, events, comment.by, text)
 
 
-def _follows_question(view: IssueView, task: BoardTask, comment: Comment) -> bool:
+def _follows_question(view: IssueView, task: BoardTask, comment: ForgeComment) -> bool:
     marker, comments = question_marker(task), view.conversation.comments
     question = view.own_comment(marker) if marker else None
     return question is not None and comments.index(question) < comments.index(comment)
@@ -270,14 +270,14 @@ def _is_answer(task: BoardTask, text: str) -> bool:
     return not choices or choice_named(choices, text) is not None
 
 
-def _words(comment: Comment) -> str:
+def _words(comment: ForgeComment) -> str:
     """A comment as the log accepts it: without its command and secrets, and not too long."""
-    command = command_of(comment)
+    command = parse_command(comment)
     whole = clean(command.text if command else comment.text).strip()
     return whole if len(whole) <= limits.TEXT_CHARS_MAX else whole[: limits.TEXT_CHARS_MAX - len(_CUT)] + _CUT
 
 
-def _unhandled(task: BoardTask, *events: Event | None) -> dict[str, int]:
+def _unhandled(task: BoardTask, *events: ForgeEvent | None) -> dict[str, int]:
     return {each.id: each.at_ms for each in events if each and not task.has_handled(each.id, each.at_ms)}
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import Enum, StrEnum, auto
 
-from cluster.agents.forges.policy.handled_events import undated
+from cluster.agents.forges.policy.handled_events import make_undated_event
 from swoosh.hashing import digest_hex
 from swoosh.state import BoardTask, HandledEvents, PullRequest, PullState, TaskRules, TaskState
 from swoosh.task_ids import task_id
@@ -119,7 +119,7 @@ def noted(task: BoardTask, topic: Topic) -> str | None:
 
 def note(task: BoardTask, topic: Topic, value: str) -> dict[str, int]:
     """The event with which TASK_STEERED makes a note."""
-    return undated(task, f"note-{topic}-{_newest(task, topic)[0] + 1:04}-{value}")
+    return make_undated_event(task, f"note-{topic}-{_newest(task, topic)[0] + 1:04}-{value}")
 
 
 def _newest(task: BoardTask, topic: Topic) -> tuple[int, str | None]:

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.agents.forges.policy.comments import marker_of
-from cluster.agents.forges.policy.items import Comment, Conversation, Event, EventKind, Issue
+from cluster.agents.forges.policy.comments import parse_marker
+from cluster.agents.forges.policy.items import ForgeComment, ForgeConversation, ForgeEvent, ForgeEventKind, ForgeIssue
 from cluster.agents.issues.policy.issue_tasks import text_hash
 from swoosh.state import BoardTask
 
@@ -24,8 +24,8 @@ class IssueView:
         is_unedited: the forge has shown that title and text have not changed since the ``labelling``.
     """
 
-    issue: Issue
-    conversation: Conversation
+    issue: ForgeIssue
+    conversation: ForgeConversation
     label: str
     user: str
     writers: frozenset[str] = frozenset()
@@ -51,10 +51,10 @@ class IssueView:
         return (task.title, task.text) != (self.issue.title, self.issue.text)
 
     @property
-    def labelling(self) -> Event | None:
+    def labelling(self) -> ForgeEvent | None:
         """The event in which the present label was put on, if a person with rights did that."""
-        event = self._last(EventKind.LABELLED, EventKind.UNLABELLED, label=self.label)
-        is_on = event is not None and event.kind is EventKind.LABELLED and self.is_labelled
+        event = self._last(ForgeEventKind.LABELLED, ForgeEventKind.UNLABELLED, label=self.label)
+        is_on = event is not None and event.kind is ForgeEventKind.LABELLED and self.is_labelled
         return event if event and is_on and self._had_rights(event) else None
 
     @property
@@ -77,15 +77,15 @@ class IssueView:
     # --- closing and reopening ----------------------------------------------------------------------------------------
 
     @property
-    def closing(self) -> Event | None:
+    def closing(self) -> ForgeEvent | None:
         """The last event in which it was closed."""
-        return self._last(EventKind.CLOSED)
+        return self._last(ForgeEventKind.CLOSED)
 
     @property
-    def reopening(self) -> Event | None:
+    def reopening(self) -> ForgeEvent | None:
         """The event in which it was opened again after the ``closing``."""
-        event = self._last(EventKind.CLOSED, EventKind.REOPENED)
-        return event if event and event.kind is EventKind.REOPENED else None
+        event = self._last(ForgeEventKind.CLOSED, ForgeEventKind.REOPENED)
+        return event if event and event.kind is ForgeEventKind.REOPENED else None
 
     def is_reopened_with_rights(self, task: BoardTask | None) -> bool:
         """Whether the ``reopening`` counts. So does that by an author whom the nodes list, as the task then shows."""
@@ -101,27 +101,27 @@ class IssueView:
         events = self.conversation.events
         return self.labelling not in events[events.index(self.reopening) :]
 
-    def _had_rights(self, event: Event) -> bool:
+    def _had_rights(self, event: ForgeEvent) -> bool:
         """Forges let nobody label or reopen another's issue without rights. Authors can do both with their own."""
         return not self.is_outside or event.by not in (self.issue.author, "")
 
-    def _last(self, *kinds: EventKind, label: str | None = None) -> Event | None:
+    def _last(self, *kinds: ForgeEventKind, label: str | None = None) -> ForgeEvent | None:
         found = (each for each in reversed(self.conversation.events) if each.kind in kinds and each.label == label)
         return next(found, None)
 
     # --- comments -----------------------------------------------------------------------------------------------------
 
     @property
-    def steering_comments(self) -> list[Comment]:
+    def steering_comments(self) -> list[ForgeComment]:
         """The comments of people with rights, oldest first."""
-        return [each for each in self.conversation.comments if each.by in self.writers and marker_of(each) is None]
+        return [each for each in self.conversation.comments if each.by in self.writers and parse_marker(each) is None]
 
     @property
-    def own_comments(self) -> list[Comment]:
+    def own_comments(self) -> list[ForgeComment]:
         """SWOOSH's comments, oldest first. A stranger's copy of a marker means nothing."""
         trusted = (each for each in self.conversation.comments if each.by in self.writers or each.by == self.user)
-        return [each for each in trusted if marker_of(each)]
+        return [each for each in trusted if parse_marker(each)]
 
-    def own_comment(self, marker: str) -> Comment | None:
+    def own_comment(self, marker: str) -> ForgeComment | None:
         """SWOOSH's comment with this marker. If two helpers have each posted one, it is the older."""
-        return next((each for each in self.own_comments if marker_of(each) == marker), None)
+        return next((each for each in self.own_comments if parse_marker(each) == marker), None)

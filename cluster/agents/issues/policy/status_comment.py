@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from cluster.agents.forges.policy.comments import marked
-from cluster.agents.forges.policy.items import Comment
+from cluster.agents.forges.policy.comments import add_marker
+from cluster.agents.forges.policy.items import ForgeComment
 from cluster.agents.issues.policy import decision
 from cluster.agents.issues.policy.issue_tasks import is_merged_at_forge, takes_new_text
 from cluster.agents.issues.policy.issue_view import IssueView
@@ -73,7 +73,7 @@ class ShowStatus:
     """Give the status ``comment`` this text, or post it if there is none."""
 
     text: str
-    comment: Comment | None
+    comment: ForgeComment | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,16 +89,16 @@ def writes(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal] 
     task, shown = board.tasks.get(name), view.own_comment(STATUS)
     if task and (marker := decision.question_marker(task)) and not view.own_comment(marker):
         paragraphs = ("**SWOOSH: the agent has a question.**", *_question(task))
-        yield PostComment(marked(marker, "\n\n".join(paragraphs)), marker)
+        yield PostComment(add_marker(marker, "\n\n".join(paragraphs)), marker)
     if (
         task
         and (answer := decision.taken_answer(view, task))
         and not view.own_comment(taken := f"answer {answer[0].id}")
     ):
-        yield PostComment(marked(taken, _answer(*answer)), taken)
+        yield PostComment(add_marker(taken, _answer(*answer)), taken)
     is_removed = task and task.removed  # it cannot record which helper posts a new comment
     if shown or (view.issue.is_open and (task or view.is_labelled) and not is_removed):
-        text = marked(STATUS, "\n\n".join(_status(view, name, board, refusals)))
+        text = add_marker(STATUS, "\n\n".join(_status(view, name, board, refusals)))
         if shown is None or shown.text.split() != text.split():  # forges change line ends
             yield ShowStatus(text, shown)
     if task and view.issue.is_open and is_merged_at_forge(task) and not decision.is_followed_to_end(task):
@@ -195,7 +195,7 @@ def _question(task: BoardTask) -> Iterator[str]:
         yield f"The next comment is taken as the answer. {_WHO}"
 
 
-def _answer(comment: Comment, words: str) -> str:
+def _answer(comment: ForgeComment, words: str) -> str:
     """The first comment after a question may have been meant for somebody else."""
     shown = words if len(words) <= _ANSWER_CHARS else f"{words[:_ANSWER_CHARS]}…"
     return (

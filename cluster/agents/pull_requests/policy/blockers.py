@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from cluster.agents.forges.policy.items import CheckState, Event, EventKind, ForgeCheck, Pull
+from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, ForgeEvent, ForgeEventKind, ForgePull
 from cluster.agents.policy.merging.problems import Problem
 from cluster.agents.policy.text import listed, short_line
 from cluster.agents.pull_requests.policy.decision import Request
@@ -28,10 +28,10 @@ _RUN_AGAIN = (
 class Blockers:
     """What blocks one request. ``dequeued`` is its removal from the forge's merge queue."""
 
-    pull: Pull
+    pull: ForgePull
     failed_on_base: tuple[ForgeCheck, ...]
     held_up: tuple[ForgeCheck, ...]
-    dequeued: Event | None
+    dequeued: ForgeEvent | None
 
 
 def blockers_of(task: BoardTask, request: Request) -> Blockers | None:
@@ -56,11 +56,13 @@ def warnings(blocked: Mapping[str, Blockers]) -> Iterator[MergeWarning]:
         yield MergeWarning(Problem.PULL_REQUEST_BLOCKED, text, "Look at their checks at the forge.")
 
 
-def _dequeued(request: Request) -> Event | None:
+def _dequeued(request: Request) -> ForgeEvent | None:
     """SWOOSH comments on each new submission. An earlier removal was about other work."""
     events = request.discussion.conversation.events
-    last = next((each for each in reversed(events) if each.kind in (EventKind.QUEUED, EventKind.DEQUEUED)), None)
-    if last is None or last.kind is EventKind.QUEUED:
+    last = next(
+        (each for each in reversed(events) if each.kind in (ForgeEventKind.QUEUED, ForgeEventKind.DEQUEUED)), None
+    )
+    if last is None or last.kind is ForgeEventKind.QUEUED:
         return None
     return None if any(each.at_ms >= last.at_ms for each in request.own_comments) else last
 
@@ -75,10 +77,10 @@ def _base_fails(blocked: Mapping[str, Blockers]) -> MergeWarning:
 
 def _blocked(name: str, blockers: Blockers) -> MergeWarning:
     pull, causes, advice = blockers.pull, [], []
-    if stopped := [each for each in blockers.held_up if each.state is CheckState.STOPPED]:
+    if stopped := [each for each in blockers.held_up if each.state is ForgeCheckState.STOPPED]:
         causes.append(f"a check has timed out, was cancelled or could not run ({_names(*stopped)})")
         advice.append(_RUN_AGAIN)
-    if waiting := [each for each in blockers.held_up if each.state is CheckState.AWAITS_APPROVAL]:
+    if waiting := [each for each in blockers.held_up if each.state is ForgeCheckState.AWAITS_APPROVAL]:
         causes.append(f"a check waits for a person to approve or start it ({_names(*waiting)})")
         advice.append("Read the change, and then let the check run at the forge.")
     if event := blockers.dequeued:

@@ -9,10 +9,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from cluster.agents.forges.policy.branch_rules import BranchRules
-from cluster.agents.forges.policy.items import CheckState, ForgeCheck, MayFail
+from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, MayFail
 
-_RESULTS = (CheckState.PASSED, CheckState.FAILED)
-_TROUBLES = (CheckState.FAILED, CheckState.STOPPED, CheckState.AWAITS_APPROVAL)
+_RESULTS = (ForgeCheckState.PASSED, ForgeCheckState.FAILED)
+_TROUBLES = (ForgeCheckState.FAILED, ForgeCheckState.STOPPED, ForgeCheckState.AWAITS_APPROVAL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,15 +27,15 @@ class Below:
     base: Sequence[Sequence[ForgeCheck]] = ()
     dependencies: Sequence[ForgeCheck] = ()
 
-    def on_base(self, name: str) -> CheckState | None:
+    def on_base(self, name: str) -> ForgeCheckState | None:
         """The newest result of a check there, or else pending if it runs. None if the base has no such check."""
         is_running = False
         for checks in self.base:
             states = {each.state for each in checks if each.name == name}
             if results := states.intersection(_RESULTS):
-                return CheckState.FAILED if CheckState.FAILED in results else CheckState.PASSED
-            is_running |= CheckState.PENDING in states
-        return CheckState.PENDING if is_running else None
+                return ForgeCheckState.FAILED if ForgeCheckState.FAILED in results else ForgeCheckState.PASSED
+            is_running |= ForgeCheckState.PENDING in states
+        return ForgeCheckState.PENDING if is_running else None
 
     def has_results(self, checks: Iterable[ForgeCheck]) -> bool:
         """Whether no older commit of the base needs to be read for these checks."""
@@ -64,18 +64,20 @@ def has_trouble(checks: Iterable[ForgeCheck]) -> bool:
 
 def counted_failures(checks: Sequence[ForgeCheck], rules: BranchRules) -> list[ForgeCheck]:
     """The failed checks that count."""
-    return [each for each in checks if each.state is CheckState.FAILED and _counts(each, checks, rules)]
+    return [each for each in checks if each.state is ForgeCheckState.FAILED and _counts(each, checks, rules)]
 
 
 def standing(checks: Sequence[ForgeCheck], rules: BranchRules, below: Below) -> Standing:
     """How a commit with these checks stands. A failure that a dependency has too is left to that one's agent."""
     failed, failed_on_base = [], []
-    unsettled = {each.name for each in below.dependencies if each.state in (CheckState.FAILED, CheckState.PENDING)}
+    unsettled = {
+        each.name for each in below.dependencies if each.state in (ForgeCheckState.FAILED, ForgeCheckState.PENDING)
+    }
     for each in counted_failures(checks, rules):
         on_base = below.on_base(each.name)
-        if on_base is CheckState.FAILED:
+        if on_base is ForgeCheckState.FAILED:
             failed_on_base.append(each)
-        elif on_base is not CheckState.PENDING and each.name not in unsettled:
+        elif on_base is not ForgeCheckState.PENDING and each.name not in unsettled:
             failed.append(each)
     held_up = (each for each in checks if _is_held_up(each, checks) and _counts(each, checks, rules))
     return Standing(tuple(failed), tuple(failed_on_base), tuple(held_up))
@@ -91,6 +93,6 @@ def _counts(check: ForgeCheck, checks: Sequence[ForgeCheck], rules: BranchRules)
 
 def _is_held_up(check: ForgeCheck, checks: Sequence[ForgeCheck]) -> bool:
     """A run is often cancelled in favour of a later one."""
-    if check.state is CheckState.STOPPED:
+    if check.state is ForgeCheckState.STOPPED:
         return not any(each.name == check.name and each.at_ms > check.at_ms for each in checks)
-    return check.state is CheckState.AWAITS_APPROVAL
+    return check.state is ForgeCheckState.AWAITS_APPROVAL

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from cluster.agents.forges.policy.comments import marker_of
-from cluster.agents.forges.policy.items import Comment, Event, EventKind, Pull
+from cluster.agents.forges.policy.comments import parse_marker
+from cluster.agents.forges.policy.items import ForgeComment, ForgeEvent, ForgeEventKind, ForgePull
 from cluster.agents.policy.status.task_status import Asked, awaited_input
 from cluster.agents.pull_requests.policy import description
 from cluster.agents.pull_requests.policy.feedback import (
@@ -98,25 +98,25 @@ class Request:
     ``unrecorded`` is set if it has the task's newest submission, although the log does not say so yet.
     """
 
-    pull: Pull
+    pull: ForgePull
     discussion: Discussion
     posted: frozenset[str] = frozenset()
     unrecorded: Record | None = None
 
     @property
-    def own_comments(self) -> list[Comment]:
+    def own_comments(self) -> list[ForgeComment]:
         """SWOOSH's comments. A stranger's copy of a marker means nothing."""
         comments = self.discussion.conversation.comments
-        return [each for each in comments if each.by in self.discussion.writers and marker_of(each)]
+        return [each for each in comments if each.by in self.discussion.writers and parse_marker(each)]
 
     def has(self, post: Post) -> bool:
         """Whether this comment has been posted."""
-        return post.marker in self.posted or any(marker_of(each) == post.marker for each in self.own_comments)
+        return post.marker in self.posted or any(parse_marker(each) == post.marker for each in self.own_comments)
 
-    def last(self, kind: EventKind) -> Event | None:
+    def last(self, kind: ForgeEventKind) -> ForgeEvent | None:
         """The event that has last closed or reopened the request, if it is of this kind."""
         events = self.discussion.conversation.events
-        latest = [each for each in events if each.kind in (EventKind.CLOSED, EventKind.REOPENED)][-1:]
+        latest = [each for each in events if each.kind in (ForgeEventKind.CLOSED, ForgeEventKind.REOPENED)][-1:]
         return next((each for each in latest if each.kind is kind), None)
 
 
@@ -128,7 +128,7 @@ def is_followed(task: BoardTask) -> bool:
     return record.state == PullState.OPEN or not task.is_finished or task.state == TaskState.DROPPED
 
 
-def for_unrecorded(name: str, task: BoardTask, pull: Pull, base: str) -> Record | Close | None:
+def for_unrecorded(name: str, task: BoardTask, pull: ForgePull, base: str) -> Record | Close | None:
     """What to do about a request from the task's branch, if SWOOSH has opened it and the log does not know it.
 
     An earlier release may have done that, or a helper that died then; for an accepted submission, the delivery finds
@@ -163,7 +163,7 @@ def decide(task: BoardTask, delivery: Delivery, request: Request) -> Action | No
             return _open(task, record, request)
 
 
-def told(name: str, step: RequestChanges | Decline | Reopen | Steer, pull: Pull) -> str | None:
+def told(name: str, step: RequestChanges | Decline | Reopen | Steer, pull: ForgePull) -> str | None:
     """What a helper says when it has taken a step. None if the step's effect is shown anyway, or is none."""
     match step:
         case RequestChanges(by):
@@ -183,7 +183,7 @@ def _merged(record: PullRequest, request: Request) -> Action:
 
 
 def _closed(task: BoardTask, record: PullRequest, delivery: Delivery, request: Request) -> Action | None:
-    closing, said = request.last(EventKind.CLOSED), remarks(task, request.discussion)
+    closing, said = request.last(ForgeEventKind.CLOSED), remarks(task, request.discussion)
     if task.is_finished or _is_own(closing, request):
         return Record(record.commit, closed=True)
     if not delivery.reopens:
@@ -200,9 +200,9 @@ def _closed(task: BoardTask, record: PullRequest, delivery: Delivery, request: R
     return None if task.state == TaskState.DONE and said else Record(record.commit, closed=True)
 
 
-def _is_own(closing: Event | None, request: Request) -> bool:
+def _is_own(closing: ForgeEvent | None, request: Request) -> bool:
     """Whether SWOOSH has closed the request, for a dropped task that has been retried since."""
-    notices = [each for each in request.own_comments if description.is_drop_notice(marker_of(each))]
+    notices = [each for each in request.own_comments if description.is_drop_notice(parse_marker(each))]
     return closing is not None and any(0 <= closing.at_ms - each.at_ms <= _OWN_CLOSING_MS for each in notices)
 
 
@@ -215,7 +215,7 @@ def _after_closing(task: BoardTask, request: Request) -> Action | None:
 
 
 def _reopened(task: BoardTask, record: PullRequest, request: Request) -> Action | None:
-    event = request.last(EventKind.REOPENED)
+    event = request.last(ForgeEventKind.REOPENED)
     if event is None:
         return None
     may_retry = event.by in request.discussion.writers and not task.has_handled(event.id, event.at_ms)
@@ -267,7 +267,7 @@ def _follows_question(task: BoardTask, request: Request, remark: Remark) -> bool
     if not isinstance(awaited_input(task), Asked):
         return False
     marker = description.stuck_notice(task).marker
-    return any(marker_of(each) == marker and each.at_ms <= remark.at_ms for each in request.own_comments)
+    return any(parse_marker(each) == marker and each.at_ms <= remark.at_ms for each in request.own_comments)
 
 
 def _message(request: Request, said: Sequence[Remark]) -> Steer:
@@ -279,7 +279,7 @@ def _heading(request: Request) -> str:
     return f"feedback at its pull request, {request.pull.url}"
 
 
-def _with_event(task: BoardTask, said: Bundle, event: Event | None) -> Bundle:
+def _with_event(task: BoardTask, said: Bundle, event: ForgeEvent | None) -> Bundle:
     if event is None or task.has_handled(event.id, event.at_ms):
         return said
     return replace(said, events={**said.events, event.id: event.at_ms})

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import NamedTuple
 
-from cluster.agents.forges.policy.items import Pull
+from cluster.agents.forges.policy.items import ForgePull
 from cluster.agents.policy.commits.change_trailer import ChangeName
 from cluster.agents.policy.commits.model import SigningSettings
 from cluster.agents.policy.tasks.unmerged_dependencies import TASKS_NAMED, recorded_dependencies, unmerged_dependencies
@@ -204,7 +204,7 @@ def arrival(remainder: Remainder, *, has_merge: bool, has_additions: bool) -> Ar
     return Arrival.ALTERED
 
 
-def why_missing(pull: Pull, base: str, *, has_merge: bool) -> str:
+def why_missing(pull: ForgePull, base: str, *, has_merge: bool) -> str:
     """The reason with which a task waits for a person when its change is ``MISSING``."""
     if has_merge:
         what = f"was merged, but {base} has none of its change: somebody has taken that out before the merge"

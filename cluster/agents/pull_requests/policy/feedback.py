@@ -14,16 +14,16 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from cluster.agents.forges.policy import job_logs
-from cluster.agents.forges.policy.comments import command_of, marker_of
+from cluster.agents.forges.policy.comments import parse_command, parse_marker
 from cluster.agents.forges.policy.items import (
-    Comment,
-    Conversation,
-    EventKind,
     ForgeCheck,
-    Review,
+    ForgeComment,
+    ForgeConversation,
+    ForgeEventKind,
+    ForgeReview,
+    ForgeReviews,
     ReviewComment,
     ReviewKind,
-    Reviews,
 )
 from cluster.agents.policy.scrubbing import Scrubber
 from cluster.agents.policy.text import quoted, short_line
@@ -51,8 +51,8 @@ class Discussion:
         logs: the part of the log with the error, for some of its failed checks, by their id.
     """
 
-    conversation: Conversation = field(default_factory=Conversation)
-    reviews: Reviews = field(default_factory=Reviews)
+    conversation: ForgeConversation = field(default_factory=ForgeConversation)
+    reviews: ForgeReviews = field(default_factory=ForgeReviews)
     writers: frozenset[str] = frozenset()
     checks: Standing = field(default_factory=Standing)
     logs: Mapping[str, str] = field(default_factory=dict)
@@ -94,14 +94,14 @@ class Bundle:
     comments: tuple[LineComment, ...] = ()
 
 
-def authors(conversation: Conversation, reviews: Reviews) -> set[str]:
+def authors(conversation: ForgeConversation, reviews: ForgeReviews) -> set[str]:
     """The people whose rights must be asked for. For some reviewers, the forge has said that they have them."""
-    reopening = [each for each in conversation.events if each.kind is EventKind.REOPENED]
+    reopening = [each for each in conversation.events if each.kind is ForgeEventKind.REOPENED]
     lists = (reopening, conversation.comments, reviews.reviews, reviews.comments)
     return {each.by for items in lists for each in items} - known_writers(reviews)
 
 
-def known_writers(reviews: Reviews) -> set[str]:
+def known_writers(reviews: ForgeReviews) -> set[str]:
     """The reviewers of whom the forge says that they have rights."""
     return {each.by for each in reviews.reviews if each.by_writer}
 
@@ -149,12 +149,12 @@ def name_of(login: str) -> str:
 def _said(task: BoardTask, discussion: Discussion) -> Iterator[Remark]:
     writers, reviews = discussion.writers, discussion.reviews
 
-    def is_new(said: Comment | Review | ReviewComment) -> bool:
+    def is_new(said: ForgeComment | ForgeReview | ReviewComment) -> bool:
         return said.by in writers and not task.has_handled(said.id, said.at_ms)
 
     comments = [each for each in discussion.conversation.comments if each.text.strip()]
     for comment, earlier in review_threads.with_earlier(
-        comments, lambda each: is_new(each) and marker_of(each) is None
+        comments, lambda each: is_new(each) and parse_marker(each) is None
     ):
         yield _comment(comment, earlier, writers)
     for review in reviews.reviews:
@@ -165,8 +165,8 @@ def _said(task: BoardTask, discussion: Discussion) -> Iterator[Remark]:
         yield _line_comment(line, before, discussion)
 
 
-def _comment(comment: Comment, earlier: Sequence[Comment], writers: frozenset[str]) -> Remark:
-    command, weight, does, words = command_of(comment), Weight.NOTHING, "comments", ""
+def _comment(comment: ForgeComment, earlier: Sequence[ForgeComment], writers: frozenset[str]) -> Remark:
+    command, weight, does, words = parse_command(comment), Weight.NOTHING, "comments", ""
     if command:
         words = _safe(command.text)[: limits.TEXT_CHARS_MAX]
         weight = Weight.RETRY if command.is_retry else Weight.COMMAND if words else Weight.NOTHING
@@ -176,7 +176,7 @@ def _comment(comment: Comment, earlier: Sequence[Comment], writers: frozenset[st
     return Remark(comment.id, comment.at_ms, comment.by, weight, text, words)
 
 
-def _review(review: Review, reviews: Sequence[Review]) -> Remark:
+def _review(review: ForgeReview, reviews: Sequence[ForgeReview]) -> Remark:
     """A review asks for nothing once its author has approved."""
     approvals = (each for each in reviews if (each.by, each.kind) == (review.by, ReviewKind.APPROVED))
     is_approved = any(reviews.index(each) >= reviews.index(review) for each in approvals)
@@ -205,11 +205,11 @@ def _line_comment(comment: ReviewComment, earlier: Sequence[ReviewComment], disc
     return Remark(comment.id, comment.at_ms, comment.by, Weight.CHANGE, text, line=line)
 
 
-def _is_demand(comment: ReviewComment, reviews: Sequence[Review]) -> bool:
+def _is_demand(comment: ReviewComment, reviews: Sequence[ForgeReview]) -> bool:
     """A comment with or before its author's approval asks for nothing, unless it is addressed to the agent."""
     approvals = (each for each in reviews if (each.by, each.kind) == (comment.by, ReviewKind.APPROVED))
     is_optional = comment.is_optional or any(each.at_ms > comment.at_ms for each in approvals)
-    return not is_optional or command_of(comment) is not None
+    return not is_optional or parse_command(comment) is not None
 
 
 def _place(comment: ReviewComment) -> str:
@@ -244,7 +244,7 @@ def _failure(check: ForgeCheck, log: str | None) -> Remark:
 def _error_in(log: str) -> str:
     """A quotation of at most ``_LOG_CHARS``, of which the marks of its lines take a part."""
     chars = _LOG_CHARS
-    while len(quotation := quoted(job_logs.excerpt(log, chars))) > _LOG_CHARS:
+    while len(quotation := quoted(job_logs.excerpt_log(log, chars))) > _LOG_CHARS:
         chars = chars * 9 // 10
     return quotation
 
