@@ -31,7 +31,7 @@ from chaos.output import append, markdown_table
 from cluster.chaos.result import Ending
 from cluster.storage import layout
 from cluster.storage.kv import Family, KeyValue
-from cluster.storage.snapshots import opened
+from cluster.storage.snapshots import open_snapshot_store
 from cluster.storage.store import Store
 from swoosh.state import ProjectRegions
 
@@ -141,7 +141,7 @@ def contents_of(kv: KeyValue) -> Contents:
         records, kept = records + project.seq, kept + project.seq + 1 - store.first_seq(name)
         if isinstance(project.regions, ProjectRegions):
             removed = (task for task, found in project.regions.tasks.entries.items() if found.removed)
-            keys = (layout.named(name, "tasks", "entries", task) for task in removed)
+            keys = (layout.join_key(name, "tasks", "entries", task) for task in removed)
             of_removed_tasks += [len(key) + len(kv.get(Family.PROJECT, key) or b"") for key in keys]
 
     def size(*families: Family) -> int:
@@ -191,7 +191,7 @@ async def _samples(nodes: Nodes, callers: Sequence[Request], rate: float, count:
         load.cancel()
     samples = []
     for copy, memory, disk in taken:
-        with opened(copy) as kv:
+        with open_snapshot_store(copy) as kv:
             samples.append(Sample(contents_of(kv), memory, disk))
     return samples
 

@@ -31,7 +31,7 @@ from cluster.agents.receipts.audit import AuditedHistory, AuditRequirements, aud
 from cluster.agents.receipts.format import TRAILER, VERSION, RawCommit, parse_commit, parse_receipt
 from cluster.agents.receipts.text import format_audit
 from cluster.agents.receipts.trust import parse_trust
-from cluster.integrity.stored import fields_of
+from cluster.integrity.stored import decode_object
 from cluster.providers import hmmm_votes, lenient
 from cluster.raft import wire
 from cluster.raft.journal import check_row
@@ -42,7 +42,7 @@ from cluster.security.certificates import not_after
 from cluster.security.secret_files import SecretError
 from cluster.storage import backup, history
 from cluster.storage.kv import Family
-from cluster.storage.snapshot_install import OFFER_NAME, READY_NAME, DirectoryPlace, Ready
+from cluster.storage.snapshot_install import OFFER_NAME, READY_NAME, DirectoryInbox, ReadyMarker
 from swoosh import canonical, entry, facts, genesis, hlc, principal, proposal, snapshot, wal
 from swoosh.chart import load_chart
 from swoosh.errors import SwooshError
@@ -123,20 +123,20 @@ def _records() -> list[bytes]:
 def _head_of_backup(data: bytes) -> object:
     member = tarfile.TarInfo(backup.HEAD)
     member.size = len(data)
-    return _zipped(_file(backup.contents_of))(member.tobuf() + data + bytes(3 * tarfile.BLOCKSIZE))
+    return _zipped(_file(backup.read_contents))(member.tobuf() + data + bytes(3 * tarfile.BLOCKSIZE))
 
 
 def _state_of_history(path: Path) -> object:
-    return history.state_of(history.Part(path.parent, history.Mark(0, 0), ()), frozenset({"atlas"}))
+    return history.read_state(history.HistoryPart(path.parent, history.LogMark(0, 0), ()), frozenset({"atlas"}))
 
 
 def _states_of_history() -> list[bytes]:
-    opening = history.Opening(_solo().machine.position, (b"{}",))
-    return [b"".join(map(history.frame_of, (history.FORMAT, opening, "atlas", [(("atlas", "tasks"), b"{}")])))]
+    opening = history.StateHeader(_solo().machine.position, (b"{}",))
+    return [b"".join(map(history.encode_frame, (history.FORMAT, opening, "atlas", [(("atlas", "tasks"), b"{}")])))]
 
 
-def _place(data: Path) -> DirectoryPlace:
-    return DirectoryPlace(data, check=lambda *_: asyncio.sleep(0))
+def _place(data: Path) -> DirectoryInbox:
+    return DirectoryInbox(data, check=lambda *_: asyncio.sleep(0))
 
 
 def _messages() -> list[bytes]:
@@ -229,21 +229,21 @@ PARSERS = {
     ),
     "genesis": Parser(genesis.decode, lambda: [genesis.encode(_solo().genesis)]),
     "offer of a snapshot": Parser(
-        _file(lambda path: _place(path.parents[1]).offered(), f"incoming/{OFFER_NAME}"),
-        lambda: [msgspec.json.encode(backup.contents_of(BACKUP).offer)],
+        _file(lambda path: _place(path.parents[1]).current_offer(), f"incoming/{OFFER_NAME}"),
+        lambda: [msgspec.json.encode(backup.read_contents(BACKUP).offer)],
     ),
     "note of a received snapshot": Parser(
-        _file(lambda path: _place(path.parent).ready(), READY_NAME),
-        lambda: [msgspec.json.encode(Ready(backup.contents_of(BACKUP).offer.manifest, "store-1"))],
+        _file(lambda path: _place(path.parent).ready_manifest(), READY_NAME),
+        lambda: [msgspec.json.encode(ReadyMarker(backup.read_contents(BACKUP).offer.manifest, "store-1"))],
     ),
     "record": Parser(wal.decode, _records),
-    "stored object": Parser(fields_of, _records),
+    "stored object": Parser(decode_object, _records),
     "state in the history": Parser(_zipped(_file(_state_of_history, "state.gz")), _states_of_history),
-    "backup": Parser(_file(backup.examine), lambda: [BACKUP.read_bytes()]),
+    "backup": Parser(_file(backup.verify_backup), lambda: [BACKUP.read_bytes()]),
     "archive in a backup": Parser(
-        _zipped(_file(backup.examine)), lambda: [gzip.decompress(BACKUP.read_bytes())[: 12 * tarfile.BLOCKSIZE]]
+        _zipped(_file(backup.verify_backup)), lambda: [gzip.decompress(BACKUP.read_bytes())[: 12 * tarfile.BLOCKSIZE]]
     ),
-    "head of a backup": Parser(_head_of_backup, lambda: [msgspec.json.encode(backup.contents_of(BACKUP))]),
+    "head of a backup": Parser(_head_of_backup, lambda: [msgspec.json.encode(backup.read_contents(BACKUP))]),
     "JSON of a request": Parser(canonical.parse, _proposals),
     "proposal": Parser(lambda data: proposal.normal(proposal.decode(data)), _proposals, OF_THE_REDUCER),
     "fact": Parser(facts.decode, _facts, OF_THE_REDUCER),

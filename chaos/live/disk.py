@@ -22,7 +22,7 @@ from typing import TypeVar
 
 from cluster.chaos.plan import File
 from cluster.chaos.programs import Unfit
-from cluster.storage.snapshot_install import CURRENT_NAME, current_store
+from cluster.storage.snapshot_install import CURRENT_NAME, current_store_path
 
 SHUTDOWN = (2 << 30) | (4 << 16) | (ord("X") << 8) | 125
 NO_FLUSH = 2
@@ -196,7 +196,7 @@ def cut_tail(home: Path, kind: File, chance: random.Random) -> str:
 
 
 def _largest(home: Path, kind: File) -> Path:
-    files = [path for path in current_store(home).glob(_PLACES[kind]) if path.stat().st_size]
+    files = [path for path in current_store_path(home).glob(_PLACES[kind]) if path.stat().st_size]
     if not files:
         raise Unfit(f"no {kind} file with anything in it")
     return max(files, key=lambda file: file.stat().st_size)
@@ -228,7 +228,7 @@ def tidy(home: Path) -> None:
 def keep(home: Path, aside: Path) -> None:
     """Copy the state of a stopped node."""
     shutil.rmtree(aside / "store", ignore_errors=True)
-    shutil.copytree(current_store(home), aside / "store")
+    shutil.copytree(current_store_path(home), aside / "store")
     shutil.copy2(home / "witness", aside)
 
 

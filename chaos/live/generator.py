@@ -15,7 +15,7 @@ from cluster import config
 from cluster.chaos.programs import Trouble
 from cluster.config import Config
 from cluster.integrity import stored
-from cluster.integrity.keep_history import keep
+from cluster.integrity.keep_history import update_history
 from cluster.raft.journal import Journal
 from cluster.storage.kv import KeyValue, RocksKeyValue
 from cluster.storage.store import Store
@@ -52,7 +52,7 @@ def fill(home: Path, key: Key, transitions: int, projects: int) -> None:
     ):
         store = Store(kv)
         machine, term = Machine(config.packaged_chart(), settings.cluster_id, store), max(journal.last_term, 1)
-        for index, its_term, data in stored.log(kv, store.position().index + 1, journal.last_index):
+        for index, its_term, data in stored.read_log(kv, store.position().index + 1, journal.last_index):
             store.commit(machine.apply(index, its_term, data))
         names = cycle([name_of(number) for number in range(projects)])
         for number in range(1, transitions // TOGETHER + 1):
@@ -95,7 +95,9 @@ def _cut(settings: Config, kv: KeyValue, journal: Journal) -> None:
     """Keep the entries in the history, and leave as many in the log as a node does."""
     journal.setRaftCommitIndex(journal.last_index)
     journal.barrier()
-    keep(settings.history_path, settings.history, kv, None)
+    update_history(settings.history_path, settings.history, kv, None)
     last = journal.last_index
-    journal.cut_before(min(max(last - settings.keep.entries, journal.first_within(settings.keep.size)), last - 1))
+    journal.cut_before(
+        min(max(last - settings.keep.entries, journal.first_index_within_size(settings.keep.size)), last - 1)
+    )
     journal.barrier()

@@ -145,8 +145,8 @@ async def judge(cluster: LiveCluster, image: Path, known: list[Step], number: in
         return f"the file system does not mount: {refusal}"
     try:
         settings = config.load(home / "swoosh.toml")
-        condition = store_files.examine(settings, None if number % READ_WHOLE else config.packaged_chart())
-        if condition.fault is not None:
+        condition = store_files.diagnose_store(settings, None if number % READ_WHOLE else config.packaged_chart())
+        if condition.exit_code is not None:
             return f"the store does not open: {condition.reason}"
         newest = max((step.entry for step in known), default=0)
         held = last_index(settings)
@@ -167,7 +167,7 @@ def last_index(settings: config.Config) -> int:
         stack.callback(kv.close)
         witness = FileWitness.open(settings.witness_path)
         stack.callback(witness.close)
-        return Journal.examine(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id).last_index
+        return Journal.open_read_only(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id).last_index
 
 
 async def told(cluster: LiveCluster, known: list[Step]) -> str | None:

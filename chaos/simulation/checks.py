@@ -27,7 +27,7 @@ from cluster.raft.driver import Role
 from cluster.raft.journal import META_KEY, decode_meta
 from cluster.runtime.exits import ExitCode
 from cluster.storage import layout
-from cluster.storage.kv import Family, KeyValue, Tables
+from cluster.storage.kv import Family, KeyValue, MemoryTables
 from cluster.storage.store import Store
 from swoosh.machine import Applied, Machine
 from swoosh.state import ProjectRegions
@@ -273,7 +273,7 @@ class Checks(NodeObserver):
     def _verify(self, host: NodeHost) -> None:
         """Check the whole store again, as `swoosh verify` does: from the genesis, the chart and the bytes."""
         chart = self._context.chart
-        for report in (verify.examine(host.kv, chart), verify.examine_replay(host.kv, chart, _base(host))):
+        for report in (verify.verify_store(host.kv, chart), verify.verify_by_replay(host.kv, chart, _base(host))):
             for finding in report.findings:
                 self.broken(f"verify {finding.check}", f"{host.name}: {finding.place}: {finding.reason}")
 
@@ -281,19 +281,19 @@ class Checks(NodeObserver):
 def _base(host: NodeHost) -> KeyValue | None:
     """The oldest snapshot that the log of this node still follows, to begin a replay from. None stands for the genesis.
     It is None as well if the node has just installed its state from a peer and has no such snapshot."""
-    first = stored.first_logged(host.kv)
+    first = stored.first_log_index(host.kv)
     taken = [manifest.last_applied_index for manifest in host.shelf.manifests()]
-    return next((host.shelf.taken(index) for index in taken if index + 1 >= first > 1), None)
+    return next((host.shelf.get_copy(index) for index in taken if index + 1 >= first > 1), None)
 
 
-def _keeps(disk: Tables, index: int, entry: bytes) -> bool:
+def _keeps(disk: MemoryTables, index: int, entry: bytes) -> bool:
     """Whether a disk holds this entry: in its log, or in the state if the log was cut behind it."""
     first = int.from_bytes(disk.keys[Family.LOG][0]) if disk.keys[Family.LOG] else 0
     return index < first or disk.get(Family.LOG, index.to_bytes(8)) == entry
 
 
-def _last_index(disk: Tables) -> int:
-    newest = disk.last(Family.LOG)
+def _last_index(disk: MemoryTables) -> int:
+    newest = disk.last_key(Family.LOG)
     return 0 if newest is None else int.from_bytes(newest)
 
 

@@ -325,7 +325,7 @@ class Faults:
     def _do_snapshot(self, name: str, step: Step) -> None:
         process = self._hosts[name].process
         if process is not None and process.listening and not process.frozen:
-            process.node.snapshots.order()
+            process.node.snapshots.force()
             self._later(ORDER_SECONDS, partial(self._expect_snapshot, process, process.raft.applied_index))
 
     def _expect_snapshot(self, process: NodeProcess, index: int) -> None:

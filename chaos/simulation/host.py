@@ -11,10 +11,10 @@ from chaos.simulation.chance import Chance
 from chaos.simulation.process import CURRENT, Process, Stop
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import Batch, KeyValue, MemoryKeyValue, Tables
-from cluster.storage.snapshot_install import MemoryPlace
-from cluster.storage.snapshots import MemoryShelf
-from cluster.storage.sync_marker import Mark, MemoryWitness
+from cluster.storage.kv import KeyValue, KeyValueBatch, MemoryKeyValue, MemoryTables
+from cluster.storage.snapshot_install import MemoryInbox
+from cluster.storage.snapshots import MemorySnapshotStorage
+from cluster.storage.sync_marker import MemoryWitness, SyncMark
 from swoosh.snapshot import Manifest
 
 P = TypeVar("P", bound=Process)
@@ -35,9 +35,9 @@ class Host(Generic[P]):
         """How long the next sync takes."""
         self.gone = False
         """The disk is lost: there is no store to start on."""
-        self.lost: list[Tables] = []
+        self.lost: list[MemoryTables] = []
         """What the disk held each time before it was damaged or replaced."""
-        self._backup: tuple[Disk, Mark | None, MemoryShelf] | None = None
+        self._backup: tuple[Disk, SyncMark | None, MemorySnapshotStorage] | None = None
         self.new_store(rejoining=False)
 
     # --- what subclasses say ------------------------------------------------------------------------------------------
@@ -67,8 +67,8 @@ class Host(Generic[P]):
             self.lost.append(self.kv.durable)
         self.stores += 1
         self.gone = False
-        self.place = MemoryPlace(lambda: Disk(self), self.examine)
-        self.witness, self.shelf = MemoryWitness(), MemoryShelf()
+        self.place = MemoryInbox(lambda: Disk(self), self.examine)
+        self.witness, self.shelf = MemoryWitness(), MemorySnapshotStorage()
         self.fill(f"{self.name}/{self.stores}".encode().rjust(16), rejoining=rejoining)
 
     def back_up(self) -> None:
@@ -86,7 +86,7 @@ class Host(Generic[P]):
         if self._backup is not None:
             self.lost.append(self.kv.durable)
             kv, mark, shelf = self._backup
-            self.place = MemoryPlace(lambda: Disk(self), self.examine)
+            self.place = MemoryInbox(lambda: Disk(self), self.examine)
             self.place.store = kv
             self.witness, self.shelf, self._backup = MemoryWitness(), shelf, None
             if mark is not None:
@@ -135,7 +135,7 @@ class Disk(MemoryKeyValue):
         super().__init__()
         self._host = host
 
-    def write(self, batch: Batch, *, sync: bool) -> None:
+    def write(self, batch: KeyValueBatch, *, sync: bool) -> None:
         if CURRENT.get() is None:  # the simulation itself writes
             super().write(batch, sync=sync)
             return

@@ -20,7 +20,7 @@ import msgspec
 from chaos.simulation.process import CURRENT
 from cluster.http import connections, listener
 from cluster.integrity import restore
-from cluster.integrity.scrubber import Scrubber
+from cluster.integrity.scrubber import StoreScrubber
 from cluster.network import opening
 from cluster.node.forwarder import ForwardedCall
 from cluster.node.reader import ReadBarrier
@@ -29,14 +29,14 @@ from cluster.proposals.queue import ProposalQueue
 from cluster.providers import environment, kaching, sinks
 from cluster.providers.watchlist import Watchlist
 from cluster.raft import message_filter
-from cluster.raft.driver import Fate, Raft, Role
+from cluster.raft.driver import CommitResult, Raft, Role
 from cluster.raft.journal import Journal
-from cluster.raft.message_filter import Guard
+from cluster.raft.message_filter import MessageFilter
 from cluster.raft.replica import Replica
-from cluster.raft.skew import Skew
+from cluster.raft.skew import ClockSkew
 from cluster.runtime.file_watch import FileWatch
 from cluster.storage import backup, layout
-from cluster.storage.kv import Batch, Family, KeyValue, MemoryKeyValue
+from cluster.storage.kv import Family, KeyValue, KeyValueBatch, MemoryKeyValue
 from swoosh import machine, parts, reducer
 from swoosh.hashing import digest
 from swoosh.machine import Layer, Machine
@@ -72,7 +72,7 @@ class _Unsynced:
     def __init__(self, kv: KeyValue) -> None:
         self._kv = kv
 
-    def write(self, batch: Batch, *, sync: bool) -> None:
+    def write(self, batch: KeyValueBatch, *, sync: bool) -> None:
         self._kv.write(batch, sync=False)
 
 
@@ -95,7 +95,7 @@ def _acknowledge_before_commit() -> None:
         def next_entry(self: Any, term: int, stamp_us: int) -> Any:
             entry = original(self, term, stamp_us)
             if entry is not None:
-                entry[1](Fate.COMMITTED, self._machine.pending._speculations[-1].applied)
+                entry[1](CommitResult.COMMITTED, self._machine.pending._speculations[-1].applied)
             return entry
 
         return next_entry
@@ -124,7 +124,7 @@ def _truncate_on_a_match() -> None:
             return append, None
         return append, append["prevLogIdx"] + len(append["entries"])
 
-    message_filter.without_known_entries = cut
+    message_filter.strip_known_entries = cut
 
 
 def _count_a_stale_acknowledgement() -> None:
@@ -134,7 +134,7 @@ def _count_a_stale_acknowledgement() -> None:
 
         return next_node_idx
 
-    wrap(Guard, "_next_node_idx", make)
+    wrap(MessageFilter, "_filter_append_response", make)
 
 
 def _commit_over_an_unverified_tail() -> None:
@@ -145,11 +145,11 @@ def _commit_over_an_unverified_tail() -> None:
 
         return stripped
 
-    wrap(message_filter, "without_known_entries", make)
+    wrap(message_filter, "strip_known_entries", make)
 
 
 def _believe_an_earlier_connection() -> None:
-    Replica.forget = lambda self, peer: None  # type: ignore[method-assign]
+    Replica.reset_peer_progress = lambda self, peer: None  # type: ignore[method-assign]
 
 
 # --- leadership and reads ---------------------------------------------------------------------------------------------
@@ -242,13 +242,13 @@ def _accept_on_a_changed_part() -> None:
 
 
 def _believe_any_clock() -> None:
-    Skew.is_off = lambda self: False  # type: ignore[method-assign]
-    Skew.is_taken = lambda self, stamp_us, ahead_us, counts: True  # type: ignore[method-assign]
-    Guard._is_ahead = lambda self, message: False  # type: ignore[method-assign]
+    ClockSkew.is_own_clock_off = lambda self: False  # type: ignore[method-assign]
+    ClockSkew.would_majority_accept = lambda self, stamp_us, ahead_us, counts: True  # type: ignore[method-assign]
+    MessageFilter._is_stamped_too_far_ahead = lambda self, message: False  # type: ignore[method-assign]
 
 
 def _scrub_without_looking() -> None:
-    Scrubber.everything = lambda self: iter(())  # type: ignore[method-assign]
+    StoreScrubber.verify_everything = lambda self: iter(())  # type: ignore[method-assign]
 
 
 def _judge_by_the_newest_chart() -> None:
@@ -262,7 +262,7 @@ def _activate_without_asking() -> None:
 def _keep_leadership_during_a_sync() -> None:
     def make(original: Any) -> Any:
         async def transfer(self: Any, to: str | None) -> bool | None:
-            return False if self._stall.is_on else await original(self, to)
+            return False if self._stall.is_stalled else await original(self, to)
 
         return transfer
 
@@ -281,29 +281,29 @@ def _restore_without_the_log() -> None:
 
         return apply_the_rest
 
-    wrap(restore, "apply_the_rest", make)
+    wrap(restore, "apply_remaining_entries", make)
 
 
 def _restore_without_keys() -> None:
     def make(original: Any) -> Any:
         def forget_the_node(held: Any) -> None:
             original(held)
-            batch = Batch()
+            batch = KeyValueBatch()
             batch.delete_range(Family.LEDGER, b"", restore._END)
             held.write(batch, sync=True)
 
         return forget_the_node
 
-    wrap(restore, "_forget_the_node", make)
+    wrap(restore, "_remove_node_data", make)
 
 
 def _restore_the_votes() -> None:
-    def forget_the_node(held: Any) -> None:
-        batch = Batch()
+    def forget_the_node(database: Any) -> None:
+        batch = KeyValueBatch()
         batch.delete(Family.META, layout.APPLIED)
-        held.write(batch, sync=True)
+        database.write(batch, sync=True)
 
-    restore._forget_the_node = forget_the_node
+    restore._remove_node_data = forget_the_node
 
 
 # --- outside ----------------------------------------------------------------------------------------------------------

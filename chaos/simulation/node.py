@@ -26,13 +26,13 @@ from cluster.node.parts import NodeDependencies, NodeIntervals
 from cluster.raft import install
 from cluster.raft.journal import Journal, decode_meta
 from cluster.raft.replica import Timing
-from cluster.raft.retention import Keep
+from cluster.raft.retention import LogLimits
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security.tls import PeerName
 from cluster.storage import layout
-from cluster.storage.kv import Batch, Family, KeyValue
+from cluster.storage.kv import Family, KeyValue, KeyValueBatch
 from cluster.storage.purge import MemoryPurger
 from cluster.storage.store import ORIGIN, Store
 from cluster.telemetry.metrics import Metrics
@@ -117,7 +117,7 @@ class NodeHost(Host["NodeProcess"]):
         )
 
     def examine(self, store: KeyValue, manifest: Manifest) -> str | None:
-        report = verify.examine_state(store, self.context.chart, manifest)
+        report = verify.verify_checkpoint(store, self.context.chart, manifest)
         return str(report.findings) if report.findings else None
 
     def make_process(self) -> NodeProcess:
@@ -134,7 +134,7 @@ class NodeHost(Host["NodeProcess"]):
                 "http": Http(listen=f"{self.name}:0", rate_per_signer=0, rate_per_ip=0),
             },
             timing=Timing(heartbeat=context.plan.heartbeat),
-            keep=Keep(entries=context.plan.keep_entries),
+            keep=LogLimits(entries=context.plan.keep_entries),
             install_rate=INSTALL_BYTES_PER_SECOND,
             systems=systems.tables(),
             members={name: (name, 1) for name in sorted(self.configured)},
@@ -156,7 +156,7 @@ class NodeHost(Host["NodeProcess"]):
         bit = int(draw * 1e9) % (8 * len(value))
         damaged = bytearray(value)
         damaged[bit // 8] ^= 1 << bit % 8
-        batch = Batch()
+        batch = KeyValueBatch()
         batch.put(family, key, bytes(damaged))
         self.kv.write(batch, sync=True)
         self.flipped = (family, key, bytes(damaged))
@@ -201,7 +201,7 @@ class NodeProcess(Process):
     async def _serve(self) -> None:
         """As `swoosh serve` runs a node, on simulated parts."""
         host, context, plan = self.host, self._context, self._context.plan
-        install.finish(host.place, host.witness, cluster_id=context.cluster_id, node=self.name)
+        install.finish_install(host.place, host.witness, cluster_id=context.cluster_id, node=self.name)
         parts = NodeDependencies(
             clock=self.clock,
             entropy=SeededEntropy(f"{plan.seed}/{self.name}/{host.starts}"),

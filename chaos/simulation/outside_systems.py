@@ -30,7 +30,7 @@ from cluster.providers.system import SystemSettings
 from cluster.runtime.clock import Clock
 from cluster.security.node_key import NodeKey
 from cluster.standins.kaching import Authority, application
-from cluster.storage.archive import File, MemoryFolder
+from cluster.storage.archive import ArchiveFile, MemoryFolder
 from cluster.worker.receive import receiver_app
 from cluster.worker.receiver import Receiver, Request
 from swoosh.hashing import digest_bytes
@@ -99,7 +99,7 @@ class Library:
 class SlowFolder(MemoryFolder):
     """An archive whose writes take time, so that faults, erasures and other periods can come in between."""
 
-    async def write(self, cluster_id: str, file: File) -> None:
+    async def write(self, cluster_id: str, file: ArchiveFile) -> None:
         writer = CURRENT.get()
         assert writer is not None, "only nodes write"
         await writer.clock.sleep(ARCHIVE_WRITE_SECONDS)

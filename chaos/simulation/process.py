@@ -219,10 +219,10 @@ class PeerLinks(Transport):
         self._process.step()
         if not self._network.is_up(self._process.name, node.id):
             return False
-        guarded = self.guard.out(node.id, message)
-        return guarded is None or self.raw(node.id, guarded)
+        guarded = self.guard.filter_outbound(node.id, message)
+        return guarded is None or self.send_raw(node.id, guarded)
 
-    def raw(self, peer_id: str, message: Message) -> bool:
+    def send_raw(self, peer_id: str, message: Message) -> bool:
         self._process.step()
         if not self._network.is_up(self._process.name, peer_id):
             return False

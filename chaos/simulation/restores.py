@@ -13,7 +13,7 @@ from chaos.simulation.node import NodeHost
 from cluster.integrity import restore, stored
 from cluster.runtime import exits
 from cluster.storage import layout
-from cluster.storage.kv import Batch, Family, KeyValue, MemoryKeyValue
+from cluster.storage.kv import Family, KeyValue, KeyValueBatch, MemoryKeyValue
 from cluster.storage.store import Store
 from swoosh import genesis as genesis_document
 from swoosh import snapshot
@@ -37,13 +37,13 @@ def faults(
     if backup and manifest is None:
         return
     held = MemoryKeyValue()
-    held.load((host.shelf.taken(manifest.last_applied_index) if manifest else _left(host)).dump())
+    held.load((host.shelf.get_copy(manifest.last_applied_index) if manifest else _left(host)).dump())
     try:
         with exits.raised():
             upto = _become_new(context, held, manifest)
             if manifest is None:  # what the node had stored may have been acknowledged, though it had not heard so
                 log = host.kv.durable.values[Family.LOG]
-                while upto + 1 in entries and log.get(layout.number(upto + 1)) == entries[upto + 1]:
+                while upto + 1 in entries and log.get(layout.encode_number(upto + 1)) == entries[upto + 1]:
                     upto += 1
     except (Corrupt, exits.Stopped) as refusal:
         if not host.damaged:
@@ -56,7 +56,7 @@ def faults(
 
 def _left(host: NodeHost) -> MemoryKeyValue:
     """What a power cut would leave for certain."""
-    left, batch = MemoryKeyValue(), Batch()
+    left, batch = MemoryKeyValue(), KeyValueBatch()
     for family, rows in host.kv.durable.values.items():
         for key, value in rows.items():
             batch.put(family, key, value)
@@ -67,11 +67,11 @@ def _left(host: NodeHost) -> MemoryKeyValue:
 def _become_new(context: Context, held: KeyValue, manifest: Manifest | None) -> int:
     """Restore as `swoosh init` does. Returns up to which entry the state is complete, as an operator is told."""
     if manifest is None:
-        upto, _ = restore.apply_the_rest(held, context.chart)
-        manifest = snapshot.describe(stored.subject(held, context.chart).machine(), Store(held).last_hlc)
+        upto, _ = restore.apply_remaining_entries(held, context.chart)
+        manifest = snapshot.describe(stored.open_for_check(held, context.chart).create_machine(), Store(held).last_hlc)
     else:
         upto = manifest.last_applied_index
-    origin = restore.origin_of(held, context.chart, manifest)
+    origin = restore.verify_origin(held, context.chart, manifest)
     keys = {name: Key.from_seed(digest_bytes(name.encode())).principal for name in (*NODES, "admin of the new cluster")}
     genesis = Genesis(
         nonce="ab" * genesis_document.NONCE_BYTES,
@@ -85,7 +85,7 @@ def _become_new(context: Context, held: KeyValue, manifest: Manifest | None) -> 
         created_ms=context.clock.wall_us() // 1_000,
         origin=origin,
     )
-    restore.become_new(held, genesis, context.chart, context.clock.wall_us())
+    restore.convert_to_new_cluster(held, genesis, context.chart, context.clock.wall_us())
     return upto
 
 

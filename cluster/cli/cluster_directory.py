@@ -208,7 +208,7 @@ class ClusterDirectory:
         text = config.render(node=node, cluster_id=self.cluster_id, http=http, peer=members[node], members=members)
         replace(home / CONFIG, text.encode(), mode=0o644)
         settings = config.load(home / CONFIG, {})
-        store_files.create(settings, settings.genesis(), config.packaged_chart(), SystemEntropy(), rejoining=True)
+        store_files.create_store(settings, settings.genesis(), config.packaged_chart(), SystemEntropy(), rejoining=True)
 
     def _named_paths(self, node: str) -> Iterator[tuple[str, Path]]:
         """Every text in a node's configuration that could name a shared file, with its key."""

@@ -43,7 +43,7 @@ from cluster.cli.output import output_option, show
 from cluster.config import Address, Config
 from cluster.http.peer_app import LOG
 from cluster.integrity import restore, store_files
-from cluster.integrity.restore import Source
+from cluster.integrity.restore import StateLoader
 from cluster.network.node_list import SUMMARY
 from cluster.network.outbound import PeerHttp, Unreachable
 from cluster.network.peer_calls import Misunderstood
@@ -230,7 +230,7 @@ def init(
         )
 
 
-def _source(context: click.Context, from_snapshot: Path | None, from_store: Path | None) -> Source | None:
+def _source(context: click.Context, from_snapshot: Path | None, from_store: Path | None) -> StateLoader | None:
     """The earlier cluster whose state is asked for, if any."""
     given = [name for name in _NOT_RESTORED if context.get_parameter_source(name) is ParameterSource.COMMANDLINE]
     if (from_snapshot or from_store) and (given or (from_snapshot and from_store)):
@@ -239,11 +239,13 @@ def _source(context: click.Context, from_snapshot: Path | None, from_store: Path
             "restored) and --genesis"
         )
     if from_store is not None:
-        return partial(restore.from_store, from_store)
-    return None if from_snapshot is None else partial(restore.from_snapshot, from_snapshot)
+        return partial(restore.load_from_store, from_store)
+    return None if from_snapshot is None else partial(restore.load_from_snapshot, from_snapshot)
 
 
-def create(directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source: Source | None = None) -> dict[str, Any]:
+def create(
+    directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source: StateLoader | None = None
+) -> dict[str, Any]:
     """Create all files of a cluster, with the state from ``source`` if it is given. Returns the content of
     ``cluster.json``. After an error, nothing is left.
 
@@ -263,7 +265,7 @@ def create(directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source: 
         raise
 
 
-def _create(directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source: Source | None) -> dict[str, Any]:
+def _create(directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source: StateLoader | None) -> dict[str, Any]:
     chart, addresses = config.packaged_chart(), plan.addresses()
     earlier = None if source is None else source(directory / "restoring", chart)
     node_keys = {node: Key.generate() for node in addresses}
@@ -294,9 +296,9 @@ def _create(directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source:
     homes = [config.load(directory / node / "swoosh.toml", {}) for node in addresses]
     if earlier is None:
         for settings in homes:
-            store_files.create(settings, genesis, chart, entropy)
+            store_files.create_store(settings, genesis, chart, entropy)
     else:
-        restore.create(homes, earlier, genesis, chart, entropy, clock.wall_us())
+        restore.create_restored_stores(homes, earlier, genesis, chart, entropy, clock.wall_us())
     cluster = summary(cluster_id, addresses)
     if earlier is not None:
         origin = earlier.origin
@@ -304,7 +306,7 @@ def _create(directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source:
             "cluster_id": genesis_document.cluster_id(origin.genesis),
             "index": origin.index,
             "cluster_hash": origin.cluster_hash,
-            "known": earlier.known,
+            "known": earlier.completeness,
         }
     _write(directory / SUMMARY, canonical.encode(cluster))
     sync_tree(directory)
@@ -332,7 +334,7 @@ def _make_first_store(home: Path, beginning: Path, node: str) -> None:
                 "have changed, make the store with swoosh serve --rejoin"
             )
         run(_check_nothing_began(settings, SystemClock()))
-        store_files.create(settings, genesis, chart, SystemEntropy())
+        store_files.create_store(settings, genesis, chart, SystemEntropy())
     except (config.Misconfigured, OSError) as error:
         fail(str(error))
     file = quote(str(home / "swoosh.toml"))

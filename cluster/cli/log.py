@@ -25,7 +25,7 @@ from swoosh.client.client import AT_ONCE
 from swoosh.proposal import CLUSTER
 
 if TYPE_CHECKING:
-    from cluster.storage.archive import Writer
+    from cluster.storage.archive import ArchivingCluster
 
 
 @click.command(epilog="Example: swoosh log --task parser --follow")
@@ -125,24 +125,28 @@ def _time(stamp_us: int) -> str:
     return (datetime.fromtimestamp(0, UTC) + timedelta(microseconds=stamp_us)).isoformat(timespec="microseconds")
 
 
-async def _writers(client: Client) -> list[Writer]:
+async def _writers(client: Client) -> list[ArchivingCluster]:
     """This cluster and those that it was restored from, the oldest first."""
-    from cluster.storage.archive import Writer
+    from cluster.storage.archive import ArchivingCluster
     from swoosh.restore import RESTORED
 
     sources = [each["evidence"][0] async for each in client.wal(CLUSTER) if each["transition_name"] == RESTORED]
-    earlier = [Writer(cluster_id, int(index)) for cluster_id, _, index in (each.rpartition("@") for each in sources)]
-    return [*earlier, Writer((await client.health())["cluster_id"])]
+    earlier = [
+        ArchivingCluster(cluster_id, int(index)) for cluster_id, _, index in (each.rpartition("@") for each in sources)
+    ]
+    return [*earlier, ArchivingCluster((await client.health())["cluster_id"])]
 
 
-def _archived(folder: Path, writers: list[Writer], start: int, kept: dict[str, Any]) -> Iterator[dict[str, Any]]:
+def _archived(
+    folder: Path, writers: list[ArchivingCluster], start: int, kept: dict[str, Any]
+) -> Iterator[dict[str, Any]]:
     """The archived records from the number ``start`` on, up to the record ``kept`` of the cluster. Each is held back
     until the next one has confirmed its hash."""
     from cluster.storage import archive  # with it comes the store, which takes long to load
     from swoosh import wal
 
     with in_one_line():
-        steps = archive.steps_of(archive.DiskFolder(folder), writers, kept["project"], start)
+        steps = archive.read_steps(archive.DiskFolder(folder), writers, kept["project"], start)
         stored = (each.step.record for each in takewhile(lambda each: each.seq < kept["seq"], steps))
         hashed = ((msgspec.json.decode(data), wal.record_hash(data)) for data in stored)
         for (record, record_hash), (after, _) in pairwise(chain(hashed, [(kept, "")])):

@@ -18,7 +18,15 @@ from cluster.cli.output import output_option, print_json, print_table
 from cluster.cli.project_options import project_option
 from cluster.cli.queries import place, projects_of
 from cluster.cli.verify import open_store
-from cluster.integrity.first_difference import Compared, Difference, End, Record, Side, StoreSide, compare
+from cluster.integrity.first_difference import (
+    CopyComparison,
+    ProjectHead,
+    RecordDifference,
+    RecordFields,
+    StateCopy,
+    StoredCopy,
+    compare_copies,
+)
 from cluster.storage.store import Store
 from swoosh import limits
 from swoosh.client import Client
@@ -96,18 +104,18 @@ def bisect(one: str, other: str, token: str | None, output: str) -> None:
         raise click.exceptions.Exit(1)
 
 
-async def _compare(one: str, other: str, token: str | None) -> Compared:
+async def _compare(one: str, other: str, token: str | None) -> CopyComparison:
     async with AsyncExitStack() as stack:
-        return await compare(await _side(stack, one, token), await _side(stack, other, token))
+        return await compare_copies(await _side(stack, one, token), await _side(stack, other, token))
 
 
-async def _side(stack: AsyncExitStack, place: str, token: str | None) -> Side:
+async def _side(stack: AsyncExitStack, place: str, token: str | None) -> StateCopy:
     exists = Path(place).exists()
     if "://" in place or (":" in place and not exists):
         return _NodeSide(await stack.enter_async_context(Client(address(place), token=token)))
     if not exists:
         raise click.BadParameter(f"{place} is no URL, and there is no such file or directory")
-    return StoreSide(Store(open_store(stack, Path(place))))
+    return StoredCopy(Store(open_store(stack, Path(place))))
 
 
 class _NodeSide:
@@ -116,22 +124,24 @@ class _NodeSide:
     def __init__(self, client: Client) -> None:
         self._client = client
 
-    async def ends(self) -> tuple[int, dict[str, End]]:
+    async def read_heads(self) -> tuple[int, dict[str, ProjectHead]]:
         index: int = (await self._client.get("/projects", limit="1", **OWN))["index"]
         rows = [row async for row in projects_of(self._client, **OWN)]
-        return index, {row["project"]: End(row["seq"], row.get("record_hash", ""), row["state_hash"]) for row in rows}
+        return index, {
+            row["project"]: ProjectHead(row["seq"], row.get("record_hash", ""), row["state_hash"]) for row in rows
+        }
 
     async def first_seq(self, project: str) -> int:
         empty = await self._client.get("/wal", **{"project": project, "from": str(limits.INTEGER_MAX)}, **OWN)
         return int(empty.get("first_seq", 1))  # earlier releases remove nothing
 
-    async def record(self, project: str, seq: int) -> Record | None:
+    async def record(self, project: str, seq: int) -> RecordFields | None:
         query = {"project": project, "from": str(seq), "limit": "1"}
-        records: list[Record] = (await self._client.get("/wal", **query, **OWN))["records"]
+        records: list[RecordFields] = (await self._client.get("/wal", **query, **OWN))["records"]
         return records[0] if records else None
 
 
-def _print(found: Difference, one: str, other: str) -> None:
+def _print(found: RecordDifference, one: str, other: str) -> None:
     click.echo(f"first difference: entry {found.entry}, project {found.project}, record {found.seq}")
     if found.may_be_earlier:
         click.echo("it may have begun earlier: the records before this one were removed")

@@ -44,7 +44,7 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
     places = places_of(at)
 
     def make_cluster(nodes: Sequence[Path]) -> moving.NewCluster:
-        plan, source = Plan(len(places), at=places, private=True), partial(restore.from_stores, nodes)
+        plan, source = Plan(len(places), at=places, private=True), partial(restore.load_from_stores, nodes)
         made = create(directory, plan, SystemClock(), SystemEntropy(), source)
         endpoints = tuple(node["http"] for node in made["nodes"])
         if (key := PinnedKey(home)).key_file.exists():

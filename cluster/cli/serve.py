@@ -33,7 +33,7 @@ from cluster.http.members import MemberReports
 from cluster.http.peer_app import peer_app
 from cluster.http.request import Limits
 from cluster.integrity import store_files
-from cluster.integrity.background import check_in_background, examine_in_background
+from cluster.integrity.background import check_in_background, verify_checkpoint_in_background
 from cluster.network.outbound import PeerHttp
 from cluster.network.peer_port import PeerPort
 from cluster.node import integrations_setup, reload
@@ -41,7 +41,7 @@ from cluster.node.address_book import AddressBook
 from cluster.node.identity import read_members
 from cluster.node.node import Node, create_installer
 from cluster.node.parts import NodeDependencies
-from cluster.raft.install import finish
+from cluster.raft.install import finish_install
 from cluster.raft.journal import Journal
 from cluster.raft.transport import PeerTransport
 from cluster.runtime import exits
@@ -60,8 +60,8 @@ from cluster.storage import disk_usage, layout
 from cluster.storage.history import History
 from cluster.storage.kv import Family, RocksKeyValue, StoreMissing, free_bytes
 from cluster.storage.purge import DirectoryPurger
-from cluster.storage.snapshot_install import DirectoryPlace
-from cluster.storage.snapshots import DirectoryShelf
+from cluster.storage.snapshot_install import DirectoryInbox
+from cluster.storage.snapshots import DiskSnapshotStorage
 from cluster.storage.store import Store
 from cluster.storage.sync_marker import FileWitness
 from cluster.storage.syncer import ThreadSyncer
@@ -175,26 +175,26 @@ def replace_store(settings: Config, genesis: Genesis, chart: Chart, *, confirmed
     if len(settings.members) == 1:
         reason = "a single node has no cluster to rejoin; make a new one from its store or a backup"
         exits.fatal(ExitCode.MISCONFIGURED, reason, next="docs/backup.md#a-majority-is-lost")
-    found = store_files.examine(settings)
-    if found.rejoining or (found.fault is None and store_files.is_installing(settings)):
+    found = store_files.diagnose_store(settings)
+    if found.rejoining or (found.exit_code is None and store_files.is_installing(settings)):
         return  # the process restarts itself with --rejoin to install a snapshot
-    if found.fault is not None and not found.replaceable:
-        exits.fatal(found.fault, found.reason, next=RUNBOOK)
+    if found.exit_code is not None and not found.replaceable:
+        exits.fatal(found.exit_code, found.reason, next=RUNBOOK)
     if not settings.data_dir.is_dir():
         reason = (
             f"no store was made, because there is no directory {settings.data_dir}: is its disk mounted, and does "
             "`data` in swoosh.toml name the right directory? Only for a new disk, make the directory and try again"
         )
         exits.fatal(ExitCode.MISCONFIGURED, reason, next=RUNBOOK)
-    if found.fault is None and not confirmed:
+    if found.exit_code is None and not confirmed:
         say(f"The store of {settings.node_id} can be opened. Reading all of it to check for damage.")
-        found = store_files.examine(settings, chart)
+        found = store_files.diagnose_store(settings, chart)
         if not found.replaceable:
-            state = "is healthy" if found.fault is None else f"was not read to its end: {found.reason}"
+            state = "is healthy" if found.exit_code is None else f"was not read to its end: {found.reason}"
             say(f"The store of {settings.node_id} {state}. A new one cannot vote until an admin has accepted it.")
             click.confirm("Replace it?", abort=True, err=True)
     aside = store_files.set_aside(settings)
-    store_files.create(settings, genesis, chart, SystemEntropy(), rejoining=True)
+    store_files.create_store(settings, genesis, chart, SystemEntropy(), rejoining=True)
     _log.warning("store replaced", was=found.reason, aside=[str(path) for path in aside])
 
 
@@ -215,7 +215,7 @@ async def run(
     caller_certificate = await starting_credentials(partial(settings.caller_certificate, clock), clock)
     accepting = tls.server_context(credentials)
     async with AsyncExitStack() as stack:
-        place = DirectoryPlace(settings.data_dir, examine_in_background)
+        place = DirectoryInbox(settings.data_dir, verify_checkpoint_in_background)
         key = settings.node_key()
         traces = stack.enter_context(_traces(settings, key, clock))
         stack.callback(store_files.give_to_owner, settings)
@@ -228,7 +228,7 @@ async def run(
         peers = PeerHttp(credentials, settings.cluster_id, addresses)
         stack.push_async_callback(peers.close)
         if kv.get(Family.META, layout.DIVERGED) is not None:
-            journal = Journal.examine(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)
+            journal = Journal.open_read_only(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)
             aside = [str(path) for path in store_files.set_snapshots_aside(settings)]
             _log.warning("this node's state contradicts the majority's; a peer's snapshot takes its place", aside=aside)
             with suppress(Corrupt):
@@ -244,7 +244,7 @@ async def run(
             kv=kv,
             witness=witness,
             syncer=syncer,
-            shelf=DirectoryShelf(settings.snapshots_path),
+            shelf=DiskSnapshotStorage(settings.snapshots_path),
             place=place,
             purger=DirectoryPurger(kv, settings.data_dir, settings.snapshots_path, History(settings.history_path)),
             transport=transport,
@@ -252,7 +252,7 @@ async def run(
             send=sockets.send,
             free_bytes=partial(free_bytes, settings.data_dir),
             measure_disk=partial(
-                disk_usage.measure,
+                disk_usage.measure_disk_usage,
                 kv,
                 store=settings.store_path,
                 snapshots=settings.snapshots_path,
@@ -327,7 +327,7 @@ def _history(settings: Config) -> History | None:
     return None
 
 
-async def _store(settings: Config, place: DirectoryPlace, clock: Clock) -> tuple[RocksKeyValue, FileWitness]:
+async def _store(settings: Config, place: DirectoryInbox, clock: Clock) -> tuple[RocksKeyValue, FileWitness]:
     """Open the store. The last process may still be closing it, so wait a little while another one has it open."""
     until = clock.monotonic() + STORE_SECONDS
     while True:
@@ -340,13 +340,13 @@ async def _store(settings: Config, place: DirectoryPlace, clock: Clock) -> tuple
         await clock.sleep(STORE_PAUSE_SECONDS)
 
 
-def _open_store(settings: Config, place: DirectoryPlace) -> tuple[RocksKeyValue, FileWitness]:
+def _open_store(settings: Config, place: DirectoryInbox) -> tuple[RocksKeyValue, FileWitness]:
     """Open the store and its witness. If a downloaded snapshot is ready, it becomes the store first."""
     store_files.check_access(settings)
     try:
-        if place.ready() is not None:
+        if place.ready_manifest() is not None:
             with closing(FileWitness.open(settings.witness_path)) as witness:
-                finish(place, witness, cluster_id=settings.cluster_id, node=settings.node_id)
+                finish_install(place, witness, cluster_id=settings.cluster_id, node=settings.node_id)
         return RocksKeyValue.open(settings.store_path), FileWitness.open(settings.witness_path)
     except StoreMissing as error:
         lost = settings.witness_path.exists()

@@ -26,7 +26,7 @@ from cluster.cli.output import output_option, print_json, print_table
 from cluster.cli.project_options import key_option
 from cluster.runtime.clock import SystemClock
 from cluster.storage import backup
-from cluster.storage.backup import Contents
+from cluster.storage.backup import BackupContents
 from cluster.storage.snapshots import MANIFEST_NAME, MIN_INTERVAL_SECONDS, read_manifest
 from swoosh.client import Client, Key, answers
 from swoosh.client.transport import Lost, NotSent, Upstream, heard
@@ -79,9 +79,9 @@ def save(connection: Connection, file: str | None, keep: int | None, key: Key, w
     if keep and not place.is_dir():
         raise click.UsageError(f"--keep needs a directory, and {file} is none. To create it, write {file}/")
     written = run(_back_up(connection, key, place))
-    contents = backup.contents_of(written)
+    contents = backup.read_contents(written)
     if keep:
-        for old in backup.prune(place, contents.cluster_id, keep):
+        for old in backup.prune_backups(place, contents.cluster_id, keep):
             say(f"removed {old}")
     print_json(contents) if connection.as_json else _print_backup(written, contents)
 
@@ -115,7 +115,7 @@ async def _back_up(connection: Connection, key: Key, file: Path) -> Path:
         listing = await _save(connection, client)
         if file.is_dir():
             cluster_id = (await client.health())["cluster_id"]
-            file = backup.path_in(file, cluster_id, listing["snapshots"][-1]["lastAppliedIndex"])
+            file = backup.backup_path(file, cluster_id, listing["snapshots"][-1]["lastAppliedIndex"])
             if file.exists():
                 say("Nothing has changed since the last backup.")
                 return file
@@ -132,7 +132,11 @@ async def fetch(url: str, order: bytes, file: Path) -> None:
         async with answer:
             if answer.status != HTTPStatus.OK:
                 answers.read(heard(answer, await answer.read()), dict[str, Any])  # raises what the node refused
-            with in_one_line(), backup.written(file) as archive, progress(file.name, answer.content_length) as advance:
+            with (
+                in_one_line(),
+                backup.open_for_writing(file) as archive,
+                progress(file.name, answer.content_length) as advance,
+            ):
                 async for piece in answer.content.iter_chunked(PIECE_BYTES):
                     archive.write(piece)
                     advance(len(piece))
@@ -151,7 +155,7 @@ def inspect(file: Path, output: str) -> None:
     It reads the whole file, and verifies every checksum.
     """
     with in_one_line():
-        contents = backup.examine(file)
+        contents = backup.verify_backup(file)
     print_json(contents) if output == "json" else _print_backup(file, contents)
 
 
@@ -198,15 +202,15 @@ def _found_at(path: Path) -> Iterator[Listing]:
             if (each / MANIFEST_NAME).exists():
                 found.append(msgspec.to_builtins(read_manifest(each)))
             elif each.is_file():
-                yield {"node": str(each), "snapshots": [msgspec.to_builtins(backup.contents_of(each).offer.manifest)]}
+                yield {"node": str(each), "snapshots": [msgspec.to_builtins(backup.read_contents(each).offer.manifest)]}
         except (Corrupt, OSError) as error:
             say(str(error) if each.is_file() else f"{each}: {error}")
     if path.is_dir():
         yield {"node": str(path), "snapshots": sorted(found, key=lambda each: int(each["lastAppliedIndex"]))}
 
 
-def _print_backup(file: Path, contents: Contents) -> None:
-    offer, oldest = contents.offer, contents.oldest
+def _print_backup(file: Path, contents: BackupContents) -> None:
+    offer, oldest = contents.offer, contents.oldest_position
     rows = {
         "size": f"{file.stat().st_size:,} bytes, {sum(each.size for _, each in contents.files):,} unpacked",
         "cluster": contents.cluster_id,

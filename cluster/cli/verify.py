@@ -18,14 +18,14 @@ from cluster.cli.options import FOLDER
 from cluster.cli.output import output_option, print_json, print_table
 from cluster.config import packaged_chart
 from cluster.integrity.archive_check import ArchiveCheck
-from cluster.integrity.stored import first_logged, subject
-from cluster.integrity.verify import FINDINGS_MAX, Report, examine, examine_replay
+from cluster.integrity.stored import first_log_index, open_for_check
+from cluster.integrity.verify import FINDINGS_MAX, IntegrityReport, verify_by_replay, verify_store
 from cluster.security import owners
 from cluster.storage import backup
 from cluster.storage.archive import DiskFolder
 from cluster.storage.kv import KeyValue, RocksKeyValue, StoreMissing
-from cluster.storage.snapshot_install import current_store
-from cluster.storage.snapshots import MANIFEST_NAME, opened
+from cluster.storage.snapshot_install import current_store_path
+from cluster.storage.snapshots import MANIFEST_NAME, open_snapshot_store
 from cluster.storage.store import Store
 
 
@@ -56,14 +56,16 @@ def verify(path: Path, replay: bool, base: Path | None, archive: Path | None, ou
     """
     with ExitStack() as stack:
         kv = open_store(stack, path)
-        reports, checked, archived = [examine(kv, packaged_chart())], "state, chains, signatures", ""
+        reports, checked, archived = [verify_store(kv, packaged_chart())], "state, chains, signatures", ""
         is_sound, is_replayed = not reports[0].findings, False
         if replay or base is not None:
             reports.append(_replay(stack, kv, base or _own_base(path, kv), is_quiet=output == "json"))
             is_replayed = not reports[-1].unchecked
         if is_sound and archive is not None:
             check = _check_archive(kv, archive)
-            reports.append(Report(reports[0].index, tuple(check.findings[:FINDINGS_MAX]), tuple(check.unchecked)))
+            reports.append(
+                IntegrityReport(reports[0].index, tuple(check.findings[:FINDINGS_MAX]), tuple(check.unchecked))
+            )
             archived = f"; the archive has the {check.records} records and {check.tasks} tasks before those"
         elif is_sound:
             reports[0] = _with_removed_unchecked(reports[0], kv)
@@ -80,17 +82,17 @@ def verify(path: Path, replay: bool, base: Path | None, archive: Path | None, ou
         fail(f"nothing was replayed from {base}")
 
 
-def _replay(stack: ExitStack, kv: KeyValue, base: Path | None, *, is_quiet: bool) -> Report:
+def _replay(stack: ExitStack, kv: KeyValue, base: Path | None, *, is_quiet: bool) -> IntegrityReport:
     """Apply the log again, from ``base`` or from its beginning."""
     earlier = open_store(stack, base) if base is not None else None
-    report = examine_replay(kv, packaged_chart(), earlier, audited=True)
+    report = verify_by_replay(kv, packaged_chart(), earlier, audited=True)
     if report.replay_start and not is_quiet:
         say(_start_of_replay(report.replay_start, base, Store(kv).erased_at))
     return report
 
 
 def _check_archive(kv: KeyValue, folder: Path) -> ArchiveCheck:
-    found = subject(kv, packaged_chart())
+    found = open_for_check(kv, packaged_chart())
     if folder.resolve().name == found.cluster_id and not (folder / found.cluster_id).exists():
         fail(f"{folder} is one cluster's part of the archive; name the folder above it")
     check = ArchiveCheck(found, DiskFolder(folder))
@@ -99,7 +101,7 @@ def _check_archive(kv: KeyValue, folder: Path) -> ArchiveCheck:
     return check
 
 
-def _with_removed_unchecked(report: Report, kv: KeyValue) -> Report:
+def _with_removed_unchecked(report: IntegrityReport, kv: KeyValue) -> IntegrityReport:
     if not (removed := _removed(kv)):
         return report
     note = f"{removed} records that have left the nodes; if they were archived, name the folder with --archive"
@@ -109,7 +111,7 @@ def _with_removed_unchecked(report: Report, kv: KeyValue) -> Report:
 def _own_base(path: Path, kv: KeyValue) -> Path | None:
     """The oldest snapshot in a node's directory from which its log continues. None if the log is whole, or if there is
     no such snapshot."""
-    first = first_logged(kv)
+    first = first_log_index(kv)
     complete = (manifest.parent for manifest in path.glob(f"snapshots/*/{MANIFEST_NAME}"))
     usable = {int(each.name): each for each in complete if each.name.isdecimal() and int(each.name) >= first - 1}
     return usable[min(usable)] if first > 1 and usable else None
@@ -125,7 +127,7 @@ def _seen(kv: KeyValue) -> str:
     store = Store(kv)
     heads = [store.head(name) for name, _ in store.projects()]
     records = sum(head.seq for head in heads if head) - _removed(kv)
-    entries = store.position().index - max(first_logged(kv), 1) + 1
+    entries = store.position().index - max(first_log_index(kv), 1) + 1
     return f"{len(heads)} projects with {records} records, and of {entries} log entries"
 
 
@@ -140,13 +142,13 @@ def open_store(stack: ExitStack | AsyncExitStack, path: Path) -> KeyValue:
     if path.is_file():
         unpacked = Path(stack.enter_context(TemporaryDirectory(prefix="swoosh-verify-")))
         with in_one_line():
-            backup.examine(path, unpacked)
+            backup.verify_backup(path, unpacked)
         kv = RocksKeyValue.open(unpacked)
         stack.callback(kv.close)
         return kv
     if (path / MANIFEST_NAME).exists():
-        return stack.enter_context(opened(path))
-    store = current_store(path)
+        return stack.enter_context(open_snapshot_store(path))
+    store = current_store_path(path)
     try:
         kv = RocksKeyValue.open(store)
     except StoreMissing as error:
@@ -156,7 +158,7 @@ def open_store(stack: ExitStack | AsyncExitStack, path: Path) -> KeyValue:
     return kv
 
 
-def _print(reports: list[Report], checked: str) -> None:
+def _print(reports: list[IntegrityReport], checked: str) -> None:
     findings = [finding for report in reports for finding in report.findings]
     for report in reports:
         for reason in report.unchecked:

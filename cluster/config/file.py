@@ -24,7 +24,7 @@ from cluster.providers.slurp import SlurpSettings
 from cluster.providers.system import is_http_url
 from cluster.providers.whoosh_settings import WhooshTable
 from cluster.raft.replica import Timing
-from cluster.raft.retention import KEEP
+from cluster.raft.retention import DEFAULT_LOG_LIMITS
 from cluster.runtime.section import AtLeastOne, Live, NotNegative, Section
 from cluster.storage.history import DAY_US, LIMITS
 
@@ -118,9 +118,9 @@ class Log(Section, frozen=True):
     """How many log entries a node keeps although a snapshot covers them. A node that is a little behind can catch up
     from these entries, and need not download a snapshot."""
 
-    keep_entries: AtLeastOne = KEEP.entries
+    keep_entries: AtLeastOne = DEFAULT_LOG_LIMITS.entries
     """Number of entries to keep from before the newest snapshot."""
-    keep_mib: AtLeastOne = KEEP.size // MIB
+    keep_mib: AtLeastOne = DEFAULT_LOG_LIMITS.size // MIB
     """Limit on the size of those entries in MiB. If they are larger, the node keeps fewer."""
 
 

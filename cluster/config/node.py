@@ -21,7 +21,7 @@ from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.system import SystemSettings
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.raft.replica import Timing
-from cluster.raft.retention import Keep
+from cluster.raft.retention import LogLimits
 from cluster.runtime.clock import Clock
 from cluster.runtime.section import opened
 from cluster.security import certificates
@@ -31,8 +31,8 @@ from cluster.security.secret_files import Secret, SecretError, Vault
 from cluster.security.tls import Credentials
 from cluster.shhh import policy as policies
 from cluster.shhh.policy import BUILT_IN, Policy
-from cluster.storage.history import DAY_US, DIRECTORY, Limits
-from cluster.storage.snapshot_install import current_store
+from cluster.storage.history import DAY_US, DIRECTORY, HistoryLimits
+from cluster.storage.snapshot_install import current_store_path
 from swoosh import genesis as genesis_document
 from swoosh.errors import Malformed
 from swoosh.genesis import Genesis
@@ -82,8 +82,8 @@ class Config:
     used: Set[Path]
     timing: Timing
     trusted_proxies: tuple[Network, ...]
-    keep: Keep
-    history: Limits
+    keep: LogLimits
+    history: HistoryLimits
     read_tokens: tuple[Secret, ...]
     hosts: frozenset[str]
     policy: Policy
@@ -96,7 +96,7 @@ class Config:
     @property
     def store_path(self) -> Path:
         """The RocksDB directory in use; an installed snapshot has a directory of its own."""
-        return current_store(self.data_dir)
+        return current_store_path(self.data_dir)
 
     @property
     def history_path(self) -> Path:
@@ -220,8 +220,8 @@ def configured(file: File, folder: Path, notices: tuple[str, ...] = (), *, crede
                 ahead_max_us=file.raft.ahead_max_ms * 1000,
             ),
             trusted_proxies=tuple(map(ip_network, file.http.trusted_proxies)),
-            keep=Keep(entries=file.log.keep_entries, size=file.log.keep_mib * MIB),
-            history=Limits(size=file.history.keep_mib * MIB, age_us=file.history.keep_days * DAY_US),
+            keep=LogLimits(entries=file.log.keep_entries, size=file.log.keep_mib * MIB),
+            history=HistoryLimits(size=file.history.keep_mib * MIB, age_us=file.history.keep_days * DAY_US),
             read_tokens=read_tokens or (NO_READER if file.http.readers == "keys" else ()),
             hosts=frozenset(file.http.host_names()),
             policy=policy(files.used_path(file.policy.file)) if file.policy.file else BUILT_IN,

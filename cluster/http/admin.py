@@ -22,7 +22,7 @@ from cluster.node.node import Node
 from cluster.runtime.clock import within
 from cluster.storage import backup
 from cluster.storage.history import History
-from cluster.storage.snapshot_install import READ_BYTES, File, list_files, piece_of
+from cluster.storage.snapshot_install import READ_BYTES, SnapshotFile, describe_files, read_chunk
 from swoosh import canonical, limits, principal, signing
 from swoosh.errors import Malformed
 from swoosh.guards import holds
@@ -99,7 +99,7 @@ async def post_snapshot(request: web.Request) -> web.Response:
     """Take a snapshot on this node: now, or once the minimum interval since the last one has passed."""
     node = request.app[NODE]
     await read_order(request, "snapshot")
-    node.snapshots.order()
+    node.snapshots.force()
     return order_done(node)
 
 
@@ -112,7 +112,7 @@ async def post_backup(request: web.Request) -> web.StreamResponse:
     with ExitStack() as stack:
         try:
             if history is not None:
-                stack.enter_context(history.held())
+                stack.enter_context(history.prevent_removal())
         except BlockingIOError:
             reason = "old parts of the history are being removed; try again in a moment, or ask another node"
             return responses.refuse(Code.OVERLOADED, reason, admitted=False)
@@ -123,34 +123,38 @@ async def _send_backup(request: web.Request, ordered_at: str, history: History |
     """Send the archive. The snapshot is not deleted meanwhile. The history is listed first, so that it ends with
     this snapshot or an earlier one."""
     node = request.app[NODE]
-    earlier = () if history is None else await list_files(history.directory, history.names())
-    newest, borrower = node.donor.newest(), f"a backup of {ordered_at}"
+    earlier = () if history is None else await describe_files(history.directory, history.list_files())
+    newest, borrower = node.donor.newest_manifest(), f"a backup of {ordered_at}"
     if newest is None:
         return responses.refuse(Code.NOT_FOUND, "this node has no snapshot yet; order one, or wait a minute")
 
-    async def read(folder: str, file: File, offset: int) -> bytes:
+    async def read(folder: str, file: SnapshotFile, offset: int) -> bytes:
         if folder == backup.HISTORY and history is not None:
-            piece: bytes | None = await piece_of(history.directory / file.name, offset, READ_BYTES)
+            piece: bytes | None = await read_chunk(history.directory / file.name, offset, READ_BYTES)
         else:
             piece = await node.donor.read(borrower, newest.last_applied_index, file.name, offset, READ_BYTES)
         if not piece:
             raise ConnectionError(f"{file.name} is cut, or no longer lent")
         return piece
 
-    async with node.donor.lent(borrower, newest.last_applied_index) as offer:
+    async with node.donor.lend(borrower, newest.last_applied_index) as offer:
         if offer is None:
             reason = "the snapshot is being read for a peer or another backup; try again, or ask another node"
             return responses.refuse(Code.OVERLOADED, reason, admitted=False)
-        return await _send_archive(request, backup.Contents(node.machine.cluster_id, offer, history=earlier), read)
+        return await _send_archive(
+            request, backup.BackupContents(node.machine.cluster_id, offer, history=earlier), read
+        )
 
 
-async def _send_archive(request: web.Request, contents: backup.Contents, read: backup.Read) -> web.StreamResponse:
+async def _send_archive(
+    request: web.Request, contents: backup.BackupContents, read: backup.ReadChunk
+) -> web.StreamResponse:
     node = request.app[NODE]
     stream = web.StreamResponse(headers={"Content-Type": "application/x-tar", "Cache-Control": "no-store"})
-    stream.content_length = backup.size_of(contents)
+    stream.content_length = backup.uncompressed_size(contents)
     await stream.prepare(request)
     try:
-        async for piece in backup.archive(contents, read):
+        async for piece in backup.stream_archive(contents, read):
             await stream.write(piece)
         node.donor.backed_up_at = node.clock.monotonic()
     except OSError:
@@ -163,7 +167,7 @@ async def _send_archive(request: web.Request, contents: backup.Contents, read: b
 async def get_snapshots(request: web.Request) -> web.Response:
     """List the manifests of the snapshots on this node, oldest first."""
     node = request.app[NODE]
-    return responses.ok({"node": node.config.node_id, "snapshots": node.snapshots.kept()})
+    return responses.ok({"node": node.config.node_id, "snapshots": node.snapshots.manifests()})
 
 
 @routes.post("/admin/transfer-leadership")

@@ -12,9 +12,9 @@ from aiohttp import web
 from cluster.http import responses
 from cluster.http.request import NODE, consistent, deadline, number, project_of, provenance
 from cluster.http.responses import Ended
-from cluster.integrity.earlier_state import NotKept
+from cluster.integrity.earlier_state import StateNotKept
 from cluster.node.look_back import LATEST, PastState
-from cluster.storage.history import Mark
+from cluster.storage.history import LogMark
 from swoosh.errors import Malformed
 from swoosh.outcome import Code, Unavailable
 
@@ -33,7 +33,10 @@ async def get_changes(request: web.Request) -> web.Response:
     limit = max(1, number(request, "limit", STEPS, STEPS_MAX))
     await consistent(request)
     newest = request.app[NODE].machine.position.index
-    since, upto = place_of(request, "from"), place_of(request, "to") if "to" in request.query else Mark(newest, LATEST)
+    since, upto = (
+        place_of(request, "from"),
+        place_of(request, "to") if "to" in request.query else LogMark(newest, LATEST),
+    )
     if (since.stamp_us == LATEST) == (upto.stamp_us == LATEST) and since > upto:
         raise Malformed("from: it is after `to`")
     seen = await see(request, project, upto, since=since, steps_max=limit)
@@ -44,7 +47,7 @@ async def get_changes(request: web.Request) -> web.Response:
     return responses.ok({**said, **provenance(request), "index": seen.index})
 
 
-def place_of(request: web.Request, name: str) -> Mark:
+def place_of(request: web.Request, name: str) -> LogMark:
     """The place in the log that the query names by an index or a time, in UTC unless it says otherwise.
 
     Raises:
@@ -52,11 +55,11 @@ def place_of(request: web.Request, name: str) -> Mark:
     """
     newest, text = request.app[NODE].machine.position.index, request.query.get(name, "")
     if not text.isdecimal():
-        return Mark(newest, _time_us(name, text))
+        return LogMark(newest, _time_us(name, text))
     index = number(request, name, newest)
     if index > newest:
         raise Malformed(f"{name}: the newest entry is {newest}, got {index}")
-    return Mark(index, LATEST)
+    return LogMark(index, LATEST)
 
 
 def _time_us(name: str, text: str) -> int:
@@ -76,7 +79,7 @@ def _time_us(name: str, text: str) -> int:
     return max(0, since // timedelta(microseconds=1))
 
 
-async def see(request: web.Request, project: str, upto: Mark, **further: Any) -> PastState:
+async def see(request: web.Request, project: str, upto: LogMark, **further: Any) -> PastState:
     """The project at an earlier place. Raises Ended if it cannot be shown."""
     node = request.app[NODE]
     if node.look_back is None:
@@ -85,7 +88,7 @@ async def see(request: web.Request, project: str, upto: Mark, **further: Any) ->
     found = await node.look_back.read_past_state(project, upto, deadline(request), **further)
     if isinstance(found, Unavailable):
         raise Ended(found)
-    if isinstance(found, NotKept):
+    if isinstance(found, StateNotKept):
         oldest = node.look_back.oldest_index(project)
         shown = "none can be shown yet" if oldest is None else f"the oldest that can be shown is {oldest}"
         raise Ended(responses.refuse(Code.NOT_KEPT, f"{found.reason}; {shown}", oldest=oldest))

@@ -69,7 +69,7 @@ async def get_health(request: web.Request) -> web.Response:
                 "quorum": quorum.heard,
                 "faults_left": quorum.faults_left,
                 "clock_ok": raft.clock_ok,
-                "clock_trouble": raft.clock_trouble,
+                "clock_trouble": raft.clock_problem,
                 "clock_ms": node.clock.wall_us() // 1000,
                 "log_ahead_ms": raft.log_ahead_us // 1000,
                 "peers": raft.peers(),
@@ -83,8 +83,8 @@ async def get_health(request: web.Request) -> web.Response:
             "walLag": raft.commit_index - raft.applied_index,
             **_of_project(node, head_of(node, project_of(request))),
             "cluster_hash": node.machine.cluster_hash if node.health.caught_up else None,
-            **node.checkpoints.document(),
-            "scrub": node.scrubber.document(),
+            **node.checkpoints.build_status(),
+            "scrub": node.scrubber.build_status(),
             "suspended": raft.suspended,
             "policy": node.secret_check.build_status(),
             "settings_differ": node.peer_checks.differing_settings(),
@@ -143,7 +143,7 @@ def quorum_of(node: Node) -> Quorum:
     peers = node.raft.peers()
     here = (not node.raft.rejoining) + sum(peer.reachable and peer.counts for peer in peers)
     majority = (len(peers) + 1) // 2 + 1
-    return Quorum(node.raft.quorum_heard(), max(0, here - majority), here == len(peers) + 1)
+    return Quorum(node.raft.has_quorum_contact(), max(0, here - majority), here == len(peers) + 1)
 
 
 def installs_of(node: Node) -> dict[str, Any]:

@@ -222,7 +222,7 @@ async def document(app: web.Application) -> dict[str, Any]:
         "cluster_id": node.machine.cluster_id,
         "insecure": node.insecure,
         "traffic": {"at": node.clock.monotonic(), **asdict(app[METRICS].traffic)},
-        **node.checkpoints.document(),
+        **node.checkpoints.build_status(),
         "member_change": node.member_change.build_status(),
         "removed": node.greetings.is_removed,
         "members": rows(node, reports, member_reports.faults),

@@ -27,7 +27,7 @@ from cluster.node.peer_checks import CHECK, PeerCheckRequest, PeerCheckResponse
 from cluster.providers.hmmm_votes import TallyResult
 from cluster.raft import install
 from cluster.raft.install import Piece
-from cluster.storage.snapshot_install import Offer
+from cluster.storage.snapshot_install import SnapshotOffer
 from swoosh.entry import unpack_items
 from swoosh.errors import UNREADABLE, Corrupt, Malformed
 from swoosh.outcome import Answer, Code
@@ -61,10 +61,10 @@ async def votes(request: web.Request, peer: str, ballot: TallyRequest) -> TallyR
 
 async def newest(request: web.Request, peer: str, question: None) -> Manifest | None:
     """This node's newest snapshot."""
-    return request.app[NODE].donor.newest()
+    return request.app[NODE].donor.newest_manifest()
 
 
-async def offer(request: web.Request, peer: str, index: int) -> Offer | None:
+async def offer(request: web.Request, peer: str, index: int) -> SnapshotOffer | None:
     """Lend a snapshot to a member."""
     return await request.app[NODE].donor.offer(peer, index)
 

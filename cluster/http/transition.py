@@ -299,7 +299,7 @@ async def get_outcome(request: web.Request) -> web.Response:
         index = node.machine.position.index
         reason = f"no transition of {project_id} with this key is applied as of index {index}"
         to_do = "Check project and idem_key. A proposal that is still on its way may yet be applied."
-        if (removed := node.store.removed(project_id)) is None:
+        if (removed := node.store.removed_records(project_id)) is None:
             return responses.refuse(Code.NOT_FOUND, reason, as_of_index=index, help=to_do)
         until = time_text(removed.stamp_ms)
         gap = f"records 1 to {removed.seq} were removed with their keys, so it may have been applied up to {until}"

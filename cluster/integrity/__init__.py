@@ -1,4 +1,4 @@
-"""Checking stored state: checkpoints between members, scrubbing, and replay of snapshots.
+"""Checks the stored state, through checkpoints between members, scrubbing, and the replay of snapshots.
 
 Nothing in here repairs a store: it reports damage, and the process stops.
 """

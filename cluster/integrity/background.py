@@ -15,16 +15,16 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from cluster.integrity.keep_history import keep
-from cluster.integrity.verify import Report, examine_projects, examine_replay, examine_state
+from cluster.integrity.keep_history import update_history
+from cluster.integrity.verify import IntegrityReport, verify_by_replay, verify_checkpoint, verify_projects
 from cluster.runtime import exits
 from cluster.runtime.children import ChildProcess, ProcessGroup, Stream, python_command
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.system import end_with_parent
 from cluster.storage.charts import packaged_chart
-from cluster.storage.history import LIMITS, Limits
+from cluster.storage.history import LIMITS, HistoryLimits
 from cluster.storage.kv import KeyValue, StoreMissing
-from cluster.storage.snapshots import opened, remove_copies
+from cluster.storage.snapshots import open_snapshot_store, remove_copies
 from swoosh import snapshot
 from swoosh.errors import Corrupt
 from swoosh.snapshot import Manifest
@@ -35,25 +35,28 @@ _log = structlog.get_logger(__name__)
 
 
 async def check_in_background(
-    base: Path | None, target: Path, replayed: bool, history: Path | None = None, limits: Limits = LIMITS
+    base: Path | None, target: Path, replayed: bool, history: Path | None = None, limits: HistoryLimits = LIMITS
 ) -> str | None:
-    """Check the snapshot at ``target`` in another process. If it is to be ``replayed``, the log from the snapshot at
-    ``base``, or from the genesis, must lead to it. Returns the report if a replay gives other bytes than are stored,
-    else None. The entries in between are added to ``history``.
+    """Check the snapshot at ``target`` in another process.
 
-    Stops the node (DAMAGED) if the snapshot is damaged, since its files are the store's. If the check could not run,
-    that is logged and None is returned.
+    With ``replayed``, the log from the snapshot at ``base``, or from the genesis, must lead to it. Return the report if
+    that replay gives other bytes than are stored, and otherwise None. The entries in between are added to ``history``.
+
+    Stop the node (DAMAGED) if the snapshot is damaged, since its files are the store's. If the check could not run, log
+    that and return None.
     """
     options = ["--history", str(history.absolute()), *map(str, limits)] if history is not None and limits.size else []
     options += [] if base is None else ["--base", str(base.absolute())]
     options += ["--replay"] if replayed else []
-    code, out, err = await _in_process(target, "cluster.runtime.idle", MODULE, str(target.absolute()), *options)
+    code, out, err = await _run_in_child_process(
+        target, "cluster.runtime.idle", MODULE, str(target.absolute()), *options
+    )
     details: dict[str, object] = {"target": str(target), "base": str(base), "report": out}
     if code == ExitCode.DIVERGED:
         return out
     if code == ExitCode.DAMAGED:
         exits.fatal(ExitCode.DAMAGED, "a snapshot does not verify", **details, stderr=err)
-    if code != 0 or msgspec.json.decode(out, type=Report).unchecked:
+    if code != 0 or msgspec.json.decode(out, type=IntegrityReport).unchecked:
         _log.warning("no determinism check", exit=code, **details, stderr=err)
     elif replayed:
         _log.info("replayed", **details)
@@ -64,19 +67,21 @@ async def check_in_background(
     return None
 
 
-async def examine_in_background(target: Path, manifest: Manifest) -> str | None:
+async def verify_checkpoint_in_background(target: Path, manifest: Manifest) -> str | None:
     """Check in another process that the checkpoint at ``target`` is the state that ``manifest`` describes.
 
-    Returns None, or what is wrong. A check that could not run counts as wrong.
+    Return None, or what is wrong. A check that could not run counts as wrong.
     """
     described = snapshot.encode(manifest).decode()
-    code, out, err = await _in_process(target, MODULE, str(target.absolute()), "--manifest", described)
+    code, out, err = await _run_in_child_process(target, MODULE, str(target.absolute()), "--manifest", described)
     return None if code == 0 else f"exit {code}: {out} {err}"
 
 
-async def _in_process(target: Path, module: str, *arguments: str) -> tuple[int, str, str]:
-    """Run a module on ``target`` in another process. Returns its exit code, its output and the end of its error output;
-    1 if it cannot be started."""
+async def _run_in_child_process(target: Path, module: str, *arguments: str) -> tuple[int, str, str]:
+    """Run a module on ``target`` in another process.
+
+    Return its exit code, its output and the end of its error output. The code is 1 if it cannot be started.
+    """
     command = python_command(module, *arguments)
     child = ChildProcess(command, stdout=Stream.PIPE, stderr=Stream.PIPE, group=ProcessGroup.INHERITED)
     process: Process | None = None
@@ -108,24 +113,24 @@ def main(arguments: list[str]) -> int:
     parsed = parser.parse_args(arguments)
     end_with_parent()
     with ExitStack() as stack:
-        target = stack.enter_context(opened(parsed.target))
+        target = stack.enter_context(open_snapshot_store(parsed.target))
         base: KeyValue | None = None
-        report: Report | None = None
+        report: IntegrityReport | None = None
         unchecked: tuple[str, ...] = ()
         try:
             with exits.raised():
-                base = stack.enter_context(opened(parsed.base)) if parsed.base is not None else None
-                report = examine_replay(target, packaged_chart(), base) if parsed.replay else None
+                base = stack.enter_context(open_snapshot_store(parsed.base)) if parsed.base is not None else None
+                report = verify_by_replay(target, packaged_chart(), base) if parsed.replay else None
         except (OSError, StoreMissing, exits.Stopped) as error:
             if isinstance(error, exits.Stopped) and f"{parsed.base}." not in str(error.facts):  # the copy of the base
                 exits.fatal(error.code, error.reason, **error.facts)
             base, unchecked = None, (f"replay: the snapshot before cannot be read: {error}",)
         if parsed.manifest is not None:
-            report = examine_state(target, packaged_chart(), snapshot.decode(parsed.manifest.encode()))
+            report = verify_checkpoint(target, packaged_chart(), snapshot.decode(parsed.manifest.encode()))
         elif report is None:
-            report = examine_projects(target, packaged_chart())
+            report = verify_projects(target, packaged_chart())
         if parsed.history is not None and not report.findings:
-            _keep(parsed.history, target, base)
+            _update_history(parsed.history, target, base)
     report = msgspec.structs.replace(report, unchecked=report.unchecked + unchecked)
     sys.stdout.write(msgspec.json.encode(report).decode() + "\n")
     if any(finding.check == "replay" for finding in report.findings):
@@ -133,10 +138,10 @@ def main(arguments: list[str]) -> int:
     return ExitCode.DAMAGED if report.findings else 0
 
 
-def _keep(history: list[str], target: KeyValue, base: KeyValue | None) -> None:
+def _update_history(history: list[str], target: KeyValue, base: KeyValue | None) -> None:
     directory, size, age_us = history
     try:
-        keep(Path(directory), Limits(int(size), int(age_us)), target, base)
+        update_history(Path(directory), HistoryLimits(int(size), int(age_us)), target, base)
     except (OSError, Corrupt) as error:
         sys.stderr.write(str(error))
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.integrity.stored import Finding, Subject, short
+from cluster.integrity.stored import Finding, StoreUnderCheck, shorten_value
 from cluster.storage.oldest_records import StoredStep
 from cluster.storage.store import Store
 from swoosh import decision, genesis, idempotency, proposal, restore, snapshot, submission, wal
@@ -21,28 +21,28 @@ from swoosh.state import GENESIS_HASH, RemovedRecords
 from swoosh.wal import WalRecord
 
 
-def verify_state(found: Subject) -> list[Finding]:
+def verify_state(subject: StoreUnderCheck) -> list[Finding]:
     """Load every project, and compare the hashes with the manifest if the store is a snapshot."""
-    broken, wrong = [], found.store.divergence
-    if wrong is not None:
-        reason = f"a majority agreed on {wrong.agreed}, this node computed {wrong.ours}"
-        broken.append(Finding("state", f"index {wrong.at}", reason))
-    for project_id, _ in found.store.projects():
+    findings, divergence = [], subject.store.divergence
+    if divergence is not None:
+        reason = f"a majority agreed on {divergence.agreed}, this node computed {divergence.ours}"
+        findings.append(Finding("state", f"index {divergence.at}", reason))
+    for project_id, _ in subject.store.projects():
         try:
-            found.store.project(project_id)
+            subject.store.project(project_id)
         except Corrupt as error:
-            broken.append(Finding("state", project_id, str(error)))
-    manifest = found.store.manifest(found.store.position().index)
-    if manifest is not None and not broken:
+            findings.append(Finding("state", project_id, str(error)))
+    manifest = subject.store.manifest(subject.store.position().index)
+    if manifest is not None and not findings:
         try:
-            snapshot.check(snapshot.decode(manifest), found.machine())
+            snapshot.check(snapshot.decode(manifest), subject.create_machine())
         except Corrupt as error:
-            broken.append(Finding("state", "manifest", str(error)))
-    return broken
+            findings.append(Finding("state", "manifest", str(error)))
+    return findings
 
 
-class Links(NamedTuple):
-    """The ends of a project's chains after some records."""
+class ChainHeads(NamedTuple):
+    """The last hashes of a project's chains (WAL, state, decisions and ledger) after the record ``seq``."""
 
     seq: int
     wal: str
@@ -51,121 +51,128 @@ class Links(NamedTuple):
     ledger: str
 
     @classmethod
-    def after(cls, removed: RemovedRecords) -> Links:
-        """The ends of the chains after the last removed record."""
+    def after_removed(cls, removed: RemovedRecords) -> ChainHeads:
+        """Return the last hashes of the chains after the last removed record."""
         return cls(removed.seq, removed.record_hash, removed.state_hash, removed.decision, removed.ledger_digest)
 
 
-def verify_chains(found: Subject) -> Iterator[Finding]:
-    """Follow the records of every project from the oldest to its head."""
-    begun = origins(found)
-    for project_id, _ in found.store.projects():
+def verify_chains(subject: StoreUnderCheck) -> Iterator[Finding]:
+    """Verify the chains of records of every project, and yield a finding for each project where they break."""
+    initial_hashes = initial_state_hashes(subject)
+    for project_id, _ in subject.store.projects():
         try:
-            for _ in chain(found.store, project_id, begun):
+            for _ in verify_project_chain(subject.store, project_id, initial_hashes):
                 pass
         except Corrupt as error:
             yield Finding("chain", project_id, str(error))
 
 
-def chain(store: Store, project_id: str, begun: Mapping[str, str | None]) -> Iterator[None]:
-    """Follow the records of a project, with a ``yield`` after each. Entries applied meanwhile do not matter. Where
-    records are removed, it goes on with the hashes that the state has of the last one.
+def verify_project_chain(store: Store, project_id: str, initial_hashes: Mapping[str, str | None]) -> Iterator[None]:
+    """Verify a project's chains of records, yielding after each record.
+
+    Entries applied meanwhile do not matter. Where records were removed, the check continues with the hashes that the
+    state keeps of the last removed one.
 
     Raises:
         Corrupt: a record, or what belongs to it, does not continue the chains, or they do not lead to the head.
     """
-    links = Links(0, "", begun.get(project_id, GENESIS_HASH), "", "")
+    links = ChainHeads(0, "", initial_hashes.get(project_id, GENESIS_HASH), "", "")
     while True:
         data = store.record(project_id, links.seq + 1)
         if data is None:
-            removed = store.removed(project_id)
+            removed = store.removed_records(project_id)
             if removed is None or removed.seq <= links.seq:
                 break
-            links = Links.after(removed)
+            links = ChainHeads.after_removed(removed)
             continue
         try:
-            links = _follow_stored(store, project_id, links, data)
+            links = _verify_stored_step(store, project_id, links, data)
         except Corrupt as error:
             raise Corrupt(f"{project_id} after seq {links.seq}: {error}") from None
         yield
     head = store.head(project_id)
     if head is None:
         raise Corrupt(f"project {project_id} has lost its head row")
-    reached = Links(head.seq, head.wal_head, head.state_hash, head.dr_head, head.ledger_digest)
-    for name, claimed, found in zip(Links._fields, reached, links, strict=True):
-        if found is not None:
-            demand_equal(f"{project_id}, head row, {name}", claimed, found)
+    reached = ChainHeads(head.seq, head.wal_head, head.state_hash, head.dr_head, head.ledger_digest)
+    for name, claimed, computed in zip(ChainHeads._fields, reached, links, strict=True):
+        if computed is not None:
+            require_equal(f"{project_id}, head row, {name}", claimed, computed)
 
 
-def origins(found: Subject) -> dict[str, str | None]:
-    """The state hash with which each project of the genesis began; None if this build lacks the chart that it names.
+def initial_state_hashes(subject: StoreUnderCheck) -> dict[str, str | None]:
+    """Return the first state hash of each project in the genesis, or None for it if this build lacks its chart.
 
     The chains of a restored cluster begin with the genesis of the first one. Only a node without a store has its own
     genesis for a while, until it has installed a peer's state.
     """
-    *_, first = genesis.lineage(found.genesis)
-    if found.store.position().index < restore.first_index(found.genesis):
-        first = found.genesis
+    *_, first = genesis.lineage(subject.genesis)
+    if subject.store.position().index < restore.first_index(subject.genesis):
+        first = subject.genesis
     try:
-        return {project.id: project.state_hash for project in genesis.initial_projects(first, found.chart)}
+        return {project.id: project.state_hash for project in genesis.initial_projects(first, subject.chart)}
     except Malformed:
         return dict.fromkeys((proposal.CLUSTER, proposal.DEFAULT_PROJECT))
 
 
-def follow(project_id: str, links: Links, step: StoredStep) -> tuple[Links, WalRecord, LedgerEntry]:
-    """The ends of the chains after one more step, with its record and the entry of its key.
+def verify_next_step(project_id: str, links: ChainHeads, step: StoredStep) -> tuple[ChainHeads, WalRecord, LedgerEntry]:
+    """Verify that a step continues the chains. Return their new last hashes, its record and its ledger entry.
 
     Raises:
         Corrupt: the record, or something that belongs to it, does not continue the chains.
     """
     wal.check_chain([step.record], prev_record_hash=links.wal, state_pre_hash=links.state)
     record, record_hash = wal.decode(step.record), wal.record_hash(step.record)
-    demand_equal("project and seq", (record.project, record.seq), (project_id, links.seq + 1))
-    derived = _derived(record, record_hash, links.decision, step.decision)
+    require_equal("project and seq", (record.project, record.seq), (project_id, links.seq + 1))
+    derived = _derive_decision(record, record_hash, links.decision, step.decision)
     if step.decision != decision.encode(derived):
         raise Corrupt("the decision record does not follow from the WAL record; one of them is altered or missing")
     submission.check(step.submission, record, derived.dr_id)
     entry = idempotency.entry_of(record, record_hash, derived.dr_id)
     ledger = idempotency.digest_after(links.ledger, record.idem_key, entry)
-    return Links(record.seq, record_hash, record.state_post_hash, derived.dr_id, ledger), record, entry
+    return ChainHeads(record.seq, record_hash, record.state_post_hash, derived.dr_id, ledger), record, entry
 
 
-def _follow_stored(store: Store, project_id: str, links: Links, data: bytes) -> Links:
-    """As ``follow``, and the rows that lead to the step must be right too."""
+def _verify_stored_step(store: Store, project_id: str, links: ChainHeads, data: bytes) -> ChainHeads:
+    """Verify a stored step as ``verify_next_step`` does, and also the rows that point to it by id and by key."""
     seq = links.seq + 1
     step = StoredStep(data, store.decision_at(project_id, seq) or b"", store.submission(project_id, seq))
-    links, record, entry = follow(project_id, links, step)
-    demand_equal(f"decision {links.decision}", store.decision(links.decision), step.decision)
+    links, record, entry = verify_next_step(project_id, links, step)
+    require_equal(f"decision {links.decision}", store.decision(links.decision), step.decision)
     stored = store.ledger(project_id, record.idem_key)
-    if not _is_used_again(store, record, stored):
-        demand_equal(f"ledger entry {record.idem_key}", stored, entry)
+    if not _is_key_reused(store, record, stored):
+        require_equal(f"ledger entry {record.idem_key}", stored, entry)
     return links
 
 
-def _is_used_again(store: Store, record: WalRecord, entry: LedgerEntry | None) -> bool:
-    """Whether the key's entry belongs to a later record, as it may after LEDGER_PRUNED. It is checked with that one."""
+def _is_key_reused(store: Store, record: WalRecord, entry: LedgerEntry | None) -> bool:
+    """Return whether a key's ledger entry belongs to a later record, as it may after LEDGER_PRUNED.
+
+    The entry is then checked together with that later record.
+    """
     later = store.record(record.project, entry.seq) if entry and entry.seq > record.seq else None
     return later is not None and wal.decode(later).idem_key == record.idem_key
 
 
-def _derived(record: WalRecord, record_hash: str, prev_dr: str, kept: bytes) -> decision.DecisionRecord:
-    """The Decision Record that follows from a WAL record.
+def _derive_decision(
+    record: WalRecord, record_hash: str, prev_dr: str, stored_decision: bytes
+) -> decision.DecisionRecord:
+    """Derive the Decision Record that belongs to a WAL record.
 
     The redaction rules may have changed since, so the stored record shows which paths were redacted. The deepest path
     goes first, since redacting a member removes everything below it.
     """
     try:
-        redactions = msgspec.json.decode(kept or b"{}", type=_Redacted).redactions
+        redactions = msgspec.json.decode(stored_decision or b"{}", type=_RedactionsField).redactions
     except UNREADABLE as error:
         raise Corrupt(f"decision record does not decode: {error}") from None
     return decision.derive(record, record_hash, prev_dr, sorted(redactions, key=lambda path: -path.count(".")))
 
 
-class _Redacted(msgspec.Struct):
+class _RedactionsField(msgspec.Struct):
     redactions: tuple[str, ...] = ()
 
 
-def demand_equal(what: str, stored: object, expected: object) -> None:
-    """Raise Corrupt unless the two are equal."""
+def require_equal(what: str, stored: object, expected: object) -> None:
+    """Raise Corrupt, naming ``what``, unless the stored value equals the expected one."""
     if stored != expected:
-        raise Corrupt(f"{what}: stored is {short(stored)}, expected {short(expected)}")
+        raise Corrupt(f"{what}: stored is {shorten_value(stored)}, expected {shorten_value(expected)}")

@@ -51,25 +51,27 @@ RUNBOOK = "docs/troubleshooting.md#nodes-disagree"
 _log = structlog.get_logger(__name__)
 
 
-def is_due(applied: Applied, every: int = CHECKPOINT_EVERY) -> bool:
-    """Whether every node must report its hash at this entry. Internal errors count, since only this node may have
-    had one."""
+def is_hash_report_due(applied: Applied, every: int = CHECKPOINT_EVERY) -> bool:
+    """Return whether a node must report its cluster hash after this entry.
+
+    That is so at regular intervals, at a mark, and after an internal error, which only this node may have had.
+    """
     marked = any(isinstance(note, MarkItem) for note in applied.notes)
-    return marked or applied.position.index % every == 0 or _went_wrong(applied)
+    return marked or applied.position.index % every == 0 or _had_internal_error(applied)
 
 
-def agreed(votes: Mapping[str, str], members: int) -> str | None:
-    """The hash reported by a majority of `members`, or None."""
-    ((found, count),) = Counter(votes.values()).most_common(1) or [("", 0)]
-    return found if 2 * count > members else None
+def find_majority_hash(votes: Mapping[str, str], members: int) -> str | None:
+    """Return the hash reported by a majority of `members`, or None."""
+    ((most_common, count),) = Counter(votes.values()).most_common(1) or [("", 0)]
+    return most_common if 2 * count > members else None
 
 
-class Checkpoints:
-    """One node's part in the comparison, as follower and as leader. Call ``tick`` a few times a second.
+class Checkpointer:
+    """Compares this node's state hash with those of the other members. Call ``tick`` a few times a second.
 
     Args:
         every: the number of entries between two checkpoints; the same on every node.
-        patience: how many seconds a leader with a wrong state waits for its successor.
+        handover_timeout: how many seconds a leader with a wrong state waits for its successor.
     """
 
     def __init__(
@@ -81,43 +83,45 @@ class Checkpoints:
         clock: Clock,
         *,
         every: int,
-        patience: float,
+        handover_timeout: float,
     ) -> None:
         self._raft = raft
-        raft.listen("checkpoint", self.on_report)
+        raft.register_handler("checkpoint", self.on_report)
         self._machine, self._store, self._proposals, self._clock = machine, store, proposals, clock
-        self._every, self._patience = every, patience
-        self._own: dict[int, str] = {}
+        self._every, self._handover_timeout = every, handover_timeout
+        self._own_hashes: dict[int, str] = {}
         self._reports: dict[str, dict[int, str]] = {}
         self._in_flight = self._wanted = False
         self._disputed_since: float | None = None
         self._marked_at = float("-inf")
         self._marked_for: frozenset[str] = frozenset()
-        self._wrong: tuple[Divergence, float] | None = None
+        self._pending_divergence: tuple[Divergence, float] | None = None
 
     # --- every node ---------------------------------------------------------------------------------------------------
 
     def on_applied(self, applied: Applied) -> None:
-        """Compare with a checkpoint in the entry, and report this node's own hash if one is due."""
+        """Compare this node's hash with any checkpoint in the entry, and report its own hash if one is due."""
         for note in applied.notes:
             if isinstance(note, CheckpointItem):
-                self._compare(note)
-        if is_due(applied, self._every):
-            self._own[applied.position.index] = self._machine.cluster_hash
-            _forget(self._own)
-            self._wanted = self._wanted or _went_wrong(applied)
-            self._report()
+                self._compare_with_checkpoint(note)
+        if is_hash_report_due(applied, self._every):
+            self._own_hashes[applied.position.index] = self._machine.cluster_hash
+            _drop_oldest_hashes(self._own_hashes)
+            self._wanted = self._wanted or _had_internal_error(applied)
+            self._send_report()
 
     def on_report(self, peer: str, message: Mapping[str, Any]) -> None:
         """Record the hash that a peer computed."""
-        held = self._reports.setdefault(peer, {})
-        held[message["index"]] = message["hash"]
-        _forget(held)
-        if self._settled_at < message["index"] <= self._machine.position.index and not self._awaits(message["index"]):
+        hashes = self._reports.setdefault(peer, {})
+        hashes[message["index"]] = message["hash"]
+        _drop_oldest_hashes(hashes)
+        if self._last_checkpoint_index < message["index"] <= self._machine.position.index and not self._has_hash_from(
+            message["index"]
+        ):
             self._wanted = True  # the peer saw a reason to compare that this node did not see
-        self._lead()
+        self._evaluate_reports()
 
-    async def doubt(self, report: str) -> None:
+    async def compare_and_stop(self, report: str) -> None:
         """Ask the others to compare states, because replaying this node's log gives another result than it stores.
 
         Only the others can tell which of the two is right. If the stored state differs from theirs, the next checkpoint
@@ -127,33 +131,36 @@ class Checkpoints:
         """
         index = self._machine.position.index
         _log.error("replay contradicts the state", at=index, report=report, next=RUNBOOK)
-        self._own[index], self._wanted = self._machine.cluster_hash, True
+        self._own_hashes[index], self._wanted = self._machine.cluster_hash, True
         until = self._clock.monotonic() + DOUBT_SECONDS
-        while self._settled_at < index and self._clock.monotonic() < until:
+        while self._last_checkpoint_index < index and self._clock.monotonic() < until:
             self.tick()
             await self._clock.sleep(MARK_SECONDS / 4)
-        self._stop_if_wrong()
+        self._stop_if_diverged()
         reason = "replaying the log does not give what is stored"
-        is_shared = self._settled_at >= index
+        is_shared = self._last_checkpoint_index >= index
         exits.fatal(ExitCode.DIVERGED, reason, at=index, others_agree=is_shared, report=report, next=RUNBOOK)
 
     def on_role(self, role: Role) -> None:
-        """React to a new role. The reports stay, since they are about committed entries."""
+        """React to a change of this node's role. Reports are kept, since they are about committed entries."""
         self._disputed_since, self._marked_for = None, frozenset()
         if role is not Role.LEADER:
             self._proposals.drop_notes()
-            self._stop_if_wrong()
+            self._stop_if_diverged()
 
     def tick(self) -> None:
-        """Repeat reports that are not settled. On the leader, settle those that can be."""
-        if self._wrong is not None and self._clock.monotonic() >= self._wrong[1]:
-            self._stop_if_wrong()
-        self._report()
-        self._lead()
+        """Repeat hash reports that no checkpoint covers yet.
+
+        On the leader, also write the checkpoints that are possible.
+        """
+        if self._pending_divergence is not None and self._clock.monotonic() >= self._pending_divergence[1]:
+            self._stop_if_diverged()
+        self._send_report()
+        self._evaluate_reports()
 
     @property
     def halted(self) -> str | None:
-        """Why this node may not accept anything, or None."""
+        """Why this node may accept nothing because the nodes disagree on the state, or None if they do not."""
         halt = self._store.halt
         if halt is not None:
             return f"no majority agrees on the state at index {halt.at}, by the reports of {', '.join(halt.nodes)}"
@@ -161,13 +168,18 @@ class Checkpoints:
             return "the nodes report different states, and none of them has a majority"
         return None
 
-    def document(self) -> dict[str, Any]:
-        """For people and monitors: the last agreement, its age in seconds, and what prevents another."""
-        found = self._store.checkpoint
+    def build_status(self) -> dict[str, Any]:
+        """Build the status for `/health`: the last checkpoint with its age in seconds, and the reason for any halt."""
+        checkpoint = self._store.checkpoint
         last = None
-        if found is not None:
-            age_s = (self._clock.wall_us() - found.stamp_us) / 1e6
-            last = {"index": found.at, "cluster_hash": found.cluster_hash, "nodes": found.nodes, "age_s": age_s}
+        if checkpoint is not None:
+            age_s = (self._clock.wall_us() - checkpoint.stamp_us) / 1e6
+            last = {
+                "index": checkpoint.at,
+                "cluster_hash": checkpoint.cluster_hash,
+                "nodes": checkpoint.nodes,
+                "age_s": age_s,
+            }
         return {"checkpoint": last, "halted": self.halted}
 
     @property
@@ -175,68 +187,71 @@ class Checkpoints:
         return self._machine.registry.cluster.members.nodes
 
     @property
-    def _settled_at(self) -> int:
+    def _last_checkpoint_index(self) -> int:
         return 0 if self._store.checkpoint is None else self._store.checkpoint.at
 
-    def _awaits(self, index: int) -> bool:
-        """Whether this node has a hash at ``index`` or later. A peer that reports on ``index`` has that hash too, or
-        will reach it."""
-        return max(self._own, default=0) >= index
+    def _has_hash_from(self, index: int) -> bool:
+        """Return whether this node has computed a hash at ``index`` or later that no checkpoint covers yet."""
+        return max(self._own_hashes, default=0) >= index
 
-    def _compare(self, note: CheckpointItem) -> None:
+    def _compare_with_checkpoint(self, note: CheckpointItem) -> None:
         if not note.cluster_hash:
             _log.error("no majority agrees on the state", at=note.at, nodes=note.nodes, next=RUNBOOK)
             self._proposals.refuse_queued(self.halted or "", Code.HALTED)
             return
-        ours = self._own.get(note.at, note.cluster_hash)
+        ours = self._own_hashes.get(note.at, note.cluster_hash)
         if ours != note.cluster_hash:
-            self._stop(Divergence(note.at, ours, note.cluster_hash))
+            self._mark_diverged_and_stop(Divergence(note.at, ours, note.cluster_hash))
         _log.info("checkpoint", at=note.at, cluster_hash=note.cluster_hash, nodes=note.nodes)
-        for known in (self._own, *self._reports.values()):
-            for index in [index for index in known if index <= note.at]:
-                del known[index]
+        for hashes in (self._own_hashes, *self._reports.values()):
+            for index in [index for index in hashes if index <= note.at]:
+                del hashes[index]
 
-    def _report(self) -> None:
-        newest = max(self._own, default=0)
+    def _send_report(self) -> None:
+        newest = max(self._own_hashes, default=0)
         leader = self._raft.leader
-        if newest > self._settled_at and leader not in (None, self._raft.me):
-            self._raft.tell(leader, {"type": "checkpoint", "index": newest, "hash": self._own[newest]})
+        if newest > self._last_checkpoint_index and leader not in (None, self._raft.me):
+            self._raft.send_message(leader, {"type": "checkpoint", "index": newest, "hash": self._own_hashes[newest]})
 
     # --- the leader ---------------------------------------------------------------------------------------------------
 
-    def _lead(self) -> None:
-        """Settle the newest index that can be settled, or record that it cannot."""
+    def _evaluate_reports(self) -> None:
+        """On the leader, write a checkpoint for the newest index with a majority, or record that there is none."""
         if self._raft.role is not Role.LEADER or self._raft.suspended is not None:
             return
-        open_at = {index for known in (self._own, *self._reports.values()) for index in known}
+        open_at = {index for hashes in (self._own_hashes, *self._reports.values()) for index in hashes}
         disputed = None
-        for index in sorted((index for index in open_at if index > self._settled_at), reverse=True):
-            votes = self._votes(index)
-            found = agreed(votes, len(self._members))
-            if found is not None:
+        for index in sorted((index for index in open_at if index > self._last_checkpoint_index), reverse=True):
+            votes = self._hashes_at(index)
+            majority_hash = find_majority_hash(votes, len(self._members))
+            if majority_hash is not None:
                 self._disputed_since = None
-                return self._settle(index, found, votes)
+                return self._act_on_majority(index, majority_hash, votes)
             if disputed is None and len(set(votes.values())) > 1:
                 disputed = (index, votes)
-        self._follow_dispute(disputed)
-        self._mark_if_wanted()
+        self._track_disagreement(disputed)
+        self._append_mark_if_needed()
 
-    def _votes(self, index: int) -> dict[str, str]:
-        known = {**self._reports, self._raft.me: self._own}
-        return {node: known[node][index] for node in self._members if index in known.get(node, {})}
+    def _hashes_at(self, index: int) -> dict[str, str]:
+        hashes = {**self._reports, self._raft.me: self._own_hashes}
+        return {node: hashes[node][index] for node in self._members if index in hashes.get(node, {})}
 
-    def _settle(self, index: int, found: str, votes: Mapping[str, str]) -> None:
-        ours = votes.get(self._raft.me, found)
-        if ours == found:
-            self._note(CheckpointItem(index, found, tuple(sorted(node for node in votes if votes[node] == found))))
+    def _act_on_majority(self, index: int, majority_hash: str, votes: Mapping[str, str]) -> None:
+        ours = votes.get(self._raft.me, majority_hash)
+        if ours == majority_hash:
+            self._append_note(
+                CheckpointItem(
+                    index, majority_hash, tuple(sorted(node for node in votes if votes[node] == majority_hash))
+                )
+            )
             return
-        wrong = Divergence(index, ours, found)
-        self._wrong = (wrong, self._clock.monotonic() + self._patience)
-        self._store.mark_diverged(wrong)
+        divergence = Divergence(index, ours, majority_hash)
+        self._pending_divergence = (divergence, self._clock.monotonic() + self._handover_timeout)
+        self._store.mark_diverged(divergence)
         self._proposals.refuse_queued("this leader's state contradicts the majority's")
         self._raft.suspend(f"its state at index {index} contradicts the majority's")
 
-    def _follow_dispute(self, disputed: tuple[int, Mapping[str, str]] | None) -> None:
+    def _track_disagreement(self, disputed: tuple[int, Mapping[str, str]] | None) -> None:
         if disputed is None:
             self._disputed_since = None
             return
@@ -247,57 +262,60 @@ class Checkpoints:
             self._proposals.refuse_queued(self.halted or "", Code.HALTED)
         waited = self._clock.monotonic() - self._disputed_since
         if self._store.halt is None and (len(votes) == len(self._members) or waited >= DISPUTE_SECONDS):
-            self._note(CheckpointItem(index, "", tuple(sorted(votes))))
+            self._append_note(CheckpointItem(index, "", tuple(sorted(votes))))
 
-    def _mark_if_wanted(self) -> None:
-        """Write a mark into the log, which makes all nodes compare. It is due when a node saw a reason to compare,
-        and when writes are halted and a node has returned that may settle the disagreement."""
-        here = frozenset(peer.id for peer in self._raft.peers() if peer.reachable)
-        self._marked_for &= here
-        wanted = self._wanted or (self.halted is not None and not here <= self._marked_for)
+    def _append_mark_if_needed(self) -> None:
+        """Append a mark to the log if needed, which makes all nodes report their hashes.
+
+        One is needed when a node saw a reason to compare, and when writes are halted and a node has returned that may
+        settle the disagreement.
+        """
+        reachable = frozenset(peer.id for peer in self._raft.peers() if peer.reachable)
+        self._marked_for &= reachable
+        wanted = self._wanted or (self.halted is not None and not reachable <= self._marked_for)
         if wanted and not self._in_flight and self._clock.monotonic() - self._marked_at >= MARK_SECONDS:
-            self._marked_at, self._marked_for, self._wanted = self._clock.monotonic(), here, False
-            self._note(MarkItem())
+            self._marked_at, self._marked_for, self._wanted = self._clock.monotonic(), reachable, False
+            self._append_note(MarkItem())
 
-    def _note(self, note: CheckpointItem | MarkItem) -> None:
+    def _append_note(self, note: CheckpointItem | MarkItem) -> None:
         if not self._in_flight:
             self._in_flight = True
-            self._proposals.enqueue_note(note, self._noted)
+            self._proposals.enqueue_note(note, self._on_note_done)
 
-    def _noted(self, committed: bool) -> None:
+    def _on_note_done(self, committed: bool) -> None:
         self._in_flight = False
 
     # --- stopping -----------------------------------------------------------------------------------------------------
 
-    def _stop_if_wrong(self) -> None:
-        if self._wrong is not None:
-            self._stop(self._wrong[0])
+    def _stop_if_diverged(self) -> None:
+        if self._pending_divergence is not None:
+            self._mark_diverged_and_stop(self._pending_divergence[0])
 
-    def _stop(self, found: Divergence) -> None:
+    def _mark_diverged_and_stop(self, divergence: Divergence) -> None:
         if self._store.divergence is None:
-            self._store.mark_diverged(found)
-        refuse_diverged(self._store)
+            self._store.mark_diverged(divergence)
+        exit_if_diverged(self._store)
 
 
-def refuse_diverged(store: Store) -> None:
-    """Stop the process if its state is known to be wrong, at every start until that state is replaced."""
-    found = store.divergence
-    if found is not None:
+def exit_if_diverged(store: Store) -> None:
+    """End the process if the store's state is known to be wrong. This holds at every start until it is replaced."""
+    divergence = store.divergence
+    if divergence is not None:
         exits.fatal(
             ExitCode.DIVERGED,
             "this node computed a different state than the majority; it runs again once a peer's snapshot has "
             "replaced that state",
-            at=found.at,
-            ours=found.ours,
-            agreed=found.agreed,
+            at=divergence.at,
+            ours=divergence.ours,
+            agreed=divergence.agreed,
             next=RUNBOOK,
         )
 
 
-def _went_wrong(applied: Applied) -> bool:
+def _had_internal_error(applied: Applied) -> bool:
     return any(isinstance(outcome, Refused) and outcome.code is Code.INTERNAL for outcome in applied.outcomes)
 
 
-def _forget(known: dict[int, str]) -> None:
-    for index in sorted(known)[:-KEPT]:
-        del known[index]
+def _drop_oldest_hashes(hashes: dict[int, str]) -> None:
+    for index in sorted(hashes)[:-KEPT]:
+        del hashes[index]

@@ -1,13 +1,14 @@
-"""Computes the state of one project after an earlier entry, in a process of its own (`python -m
-cluster.integrity.earlier_state`).
+"""Reconstructs the state of one project after an earlier log entry.
+
+It runs as a process of its own (`python -m cluster.integrity.earlier_state`).
 
 It begins with the nearest state that is kept (cluster/storage/history.py) and judges the entries after it again. Guards
 read only the project itself and what all projects share, so proposals for other projects are left out, and the work
 depends little on the number of projects. A restored cluster continues the log of another one, and judges each entry
 under the id that was its cluster's.
 
-The node that asks sends frames: the question; the entries that are newer than the kept ones, in lists that end with an
-empty one; and the ledger entries of the keys that it is then asked for. Every question waits for the start of this
+The node sends length-prefixed frames: the query; the entries that are newer than the history, in lists that end with an
+empty one; and the ledger entries of the keys that this process then asks for. Every query waits for the start of this
 process, so it imports little.
 """
 
@@ -21,11 +22,11 @@ from typing import IO, Any
 
 import msgspec
 
-from cluster.integrity.replay import Replay
+from cluster.integrity.replay import LogReplay
 from cluster.runtime.system import end_with_parent
 from cluster.storage import history
 from cluster.storage.charts import packaged_chart
-from cluster.storage.history import Entry, History, Mark, Part
+from cluster.storage.history import History, HistoryEntry, HistoryPart, LogMark
 from swoosh import diff, idempotency, state
 from swoosh import entry as log_entry
 from swoosh.chart import Chart
@@ -44,18 +45,19 @@ NICENESS = 10
 """This process runs at a lower priority than the node."""
 
 
-class Continued(msgspec.Struct, frozen=True):
-    """A cluster whose state was restored, and the last of its entries in that state."""
+class AncestorCluster(msgspec.Struct, frozen=True):
+    """A cluster from which this one was restored, and the index of its last log entry in the restored state."""
 
     cluster_id: str
     last: int
 
 
-class Question(msgspec.Struct, frozen=True):
-    """Which state is wanted: that of ``project`` after the last entry up to ``upto.index`` that is not stamped later
-    than ``upto.stamp_us``.
+class PastStateQuery(msgspec.Struct, frozen=True):
+    """A request for the state of ``project`` at an earlier position in the log.
 
-    With ``since``, an earlier place, the answer also lists what changed after it. It stops early, at an entry with
+    The position is the last entry up to ``upto.index`` whose timestamp is not later than ``upto.stamp_us``.
+
+    With ``since``, an earlier position, the result also lists what changed after it. It stops early, at an entry with
     which there are ``steps_max`` steps or more.
 
     ``earlier`` has the clusters that this one was restored from, the latest first.
@@ -64,21 +66,21 @@ class Question(msgspec.Struct, frozen=True):
     directory: str
     cluster_id: str
     project: str
-    upto: Mark
-    since: Mark | None = None
+    upto: LogMark
+    since: LogMark | None = None
     steps_max: int = 0
-    earlier: tuple[Continued, ...] = ()
+    earlier: tuple[AncestorCluster, ...] = ()
 
-    def cluster_at(self, index: int) -> str:
-        """The id of the cluster that an entry belongs to."""
+    def cluster_id_at(self, index: int) -> str:
+        """Return the id of the cluster that wrote the log entry at this index."""
         return next((each.cluster_id for each in reversed(self.earlier) if index <= each.last), self.cluster_id)
 
-    def after(self, index: int) -> int:
-        """The index of the next entry."""
+    def next_index(self, index: int) -> int:
+        """Return the index of the entry that follows ``index``. A restore leaves out some indexes."""
         return index + (LEFT_OUT if any(index == each.last for each in self.earlier) else 1)
 
 
-class Step(msgspec.Struct, frozen=True):
+class ReplayedStep(msgspec.Struct, frozen=True):
     """An accepted transition: who proposed it, and what it changed."""
 
     index: int
@@ -90,137 +92,153 @@ class Step(msgspec.Struct, frozen=True):
     changes: tuple[Change, ...]
 
 
-class Earlier(msgspec.Struct, frozen=True, tag=True):
-    """A state: its place in the log, and the rows of the project, none if it did not exist. ``steps`` lead to it."""
+class ReconstructedState(msgspec.Struct, frozen=True, tag="Earlier"):
+    """A project's earlier state, with its position in the log and the ``steps`` that led to it.
 
-    at: Mark
+    ``rows`` is empty if the project did not exist yet.
+    """
+
+    at: LogMark
     rows: list[Row]
-    steps: list[Step]
+    steps: list[ReplayedStep]
 
 
-class NotKept(msgspec.Struct, frozen=True, tag=True):
-    """The state cannot be shown."""
+class StateNotKept(msgspec.Struct, frozen=True, tag="NotKept"):
+    """The reason why an earlier state cannot be shown."""
 
     reason: str
 
 
-Answer = Earlier | NotKept
-Key = tuple[str, str]
+PastStateResult = ReconstructedState | StateNotKept
+LedgerKey = tuple[str, str]
 """A project and an idempotency key."""
 LedgerRow = tuple[str, str, bytes]
 """What the ledger has under a key."""
-Judged = tuple[int, int, LogEntry]
-"""Index and term of an entry, and what it says about the project that is asked for."""
-Event = Judged | Part
+FilteredEntry = tuple[int, int, LogEntry]
+"""The index and term of a log entry, and those of its items that concern the requested project."""
+ReplayEvent = FilteredEntry | HistoryPart
 """An entry, or the restore of a cluster, with the part that begins with it."""
 
 
-class _Named(msgspec.Struct):
-    """The members of a proposal that say what it is about."""
+class _ProposalNames(msgspec.Struct):
+    """The project and the idempotency key of a proposal, which are the only fields needed to filter it."""
 
     project: str = DEFAULT_PROJECT
     idem_key: str = ""
 
 
 def main() -> int:
-    """Answer one question from standard input, on standard output."""
+    """Read one query from standard input, and write its result to standard output."""
     end_with_parent()
     os.nice(NICENESS)
-    told, answers = history.frames_in(sys.stdin.buffer.read), sys.stdout.buffer
-    _say(answers, answer(_read(told, Question), told, answers, packaged_chart()))
+    frames, output = history.read_frames(sys.stdin.buffer.read), sys.stdout.buffer
+    _send_frame(output, answer_query(_receive_frame(frames, PastStateQuery), frames, output, packaged_chart()))
     return 0
 
 
-def answer(question: Question, told: Iterator[bytes], answers: IO[bytes], chart: Chart) -> Answer:
-    """The answer to a question. ``told`` has the other frames from the node, and it is asked through ``answers``."""
+def answer_query(query: PastStateQuery, frames: Iterator[bytes], output: IO[bytes], chart: Chart) -> PastStateResult:
+    """Reconstruct the state that a query asks for.
+
+    ``frames`` yields the further frames from the node, and requests to the node are written to ``output``.
+    """
     try:
-        newer = list(_newer(told))  # all of it, whatever the answer: the node could not write to a process that ended
-        parts = _parts_from(question)
+        newer = list(_receive_newer_entries(frames))  # read all, or the node would write to a process that has ended
+        parts = _select_history_parts(query)
         if not parts:
-            return NotKept(TOO_OLD)
-        events, at = _events(question, parts, newer)
-        _say(answers, [key for event in events if not isinstance(event, Part) for key in _keys_in_batches(event[2])])
-        ledger = _read(told, list[LedgerRow])
-        return _judge(question, parts[0], events, at, ledger, chart)
+            return StateNotKept(TOO_OLD)
+        events, at = _collect_events(query, parts, newer)
+        _send_frame(
+            output,
+            [key for event in events if not isinstance(event, HistoryPart) for key in _keys_in_batches(event[2])],
+        )
+        ledger = _receive_frame(frames, list[LedgerRow])
+        return _replay_events(query, parts[0], events, at, ledger, chart)
     except FileNotFoundError:
-        return NotKept(TOO_OLD)  # it was removed by now
+        return StateNotKept(TOO_OLD)  # it was removed by now
     except (Corrupt, ChartError) as error:
-        return NotKept(str(error))
+        return StateNotKept(str(error))
 
 
-def _parts_from(question: Question) -> list[Part]:
-    """The part in which the answer begins, and all later ones."""
-    first = question.since or question.upto
-    parts = History(Path(question.directory)).parts()
-    begun = sum(_reaches(first, part.begin) for part in parts)
+def _select_history_parts(query: PastStateQuery) -> list[HistoryPart]:
+    """Return the part of the history in which the replay for a query starts, and all later parts."""
+    first = query.since or query.upto
+    parts = History(Path(query.directory)).parts()
+    begun = sum(_includes_entry(first, part.begin) for part in parts)
     return parts[begun - 1 :] if begun else []
 
 
-def _reaches(place: Mark, entry: Mark) -> bool:
-    """Whether an entry is at or before a place. For a place given as a time, the index is only an upper bound."""
+def _includes_entry(place: LogMark, entry: LogMark) -> bool:
+    """Return whether an entry is at or before a position. For a position given as a time, the index is only a bound."""
     return entry.index <= place.index and entry.stamp_us <= place.stamp_us
 
 
-def _events(question: Question, parts: list[Part], newer: list[Entry]) -> tuple[list[Event], Mark]:
-    """What happened to the project up to the place that is asked for, and the last entry up to there.
+def _collect_events(
+    query: PastStateQuery, parts: list[HistoryPart], newer: list[HistoryEntry]
+) -> tuple[list[ReplayEvent], LogMark]:
+    """Collect the events that concern the project up to the requested position, and that position's last entry.
 
     Raises:
         Corrupt: entries are missing or damaged.
     """
-    found, at, about = list[Event](), parts[0].begin, frozenset((question.project, CLUSTER))
-    for place, event in _log(question, parts, newer):
-        if at.index == question.upto.index:
+    events, at, about = list[ReplayEvent](), parts[0].begin, frozenset((query.project, CLUSTER))
+    for place, event in _iterate_log(query, parts, newer):
+        if at.index == query.upto.index:
             break
         if place.index <= at.index:
-            continue  # it was sent, and is kept by now
-        if place.index != question.after(at.index):
-            raise Corrupt(f"entry {question.after(at.index)} is not kept")
-        following = Mark(place.index, max(at.stamp_us, place.stamp_us))
-        if not _reaches(question.upto, following):
+            continue  # the node sent it, but the history has it by now
+        if place.index != query.next_index(at.index):
+            raise Corrupt(f"entry {query.next_index(at.index)} is not kept")
+        following = LogMark(place.index, max(at.stamp_us, place.stamp_us))
+        if not _includes_entry(query.upto, following):
             break
         at = following
-        if isinstance(event, Part):
-            found.append(event)
-        elif event is not None and (items := tuple(_items(event[2].items, about))):
-            found.append((*event[:2], event[2]._replace(items=items)))
+        if isinstance(event, HistoryPart):
+            events.append(event)
+        elif event is not None and (items := tuple(_filter_items(event[2].items, about))):
+            events.append((*event[:2], event[2]._replace(items=items)))
     else:
-        if at.index < question.upto.index:
-            raise Corrupt(f"entry {question.after(at.index)} is not kept")
-    return found, at
+        if at.index < query.upto.index:
+            raise Corrupt(f"entry {query.next_index(at.index)} is not kept")
+    return events, at
 
 
-def _log(question: Question, parts: list[Part], newer: list[Entry]) -> Iterator[tuple[Mark, Event | None]]:
-    """Every entry with its place. The first entry of a restored cluster is not stored, only the state after it."""
-    firsts = [question.after(each.last) for each in question.earlier]
+def _iterate_log(
+    query: PastStateQuery, parts: list[HistoryPart], newer: list[HistoryEntry]
+) -> Iterator[tuple[LogMark, ReplayEvent | None]]:
+    """Yield every log entry with its position.
+
+    For the first entry of a restored cluster, which is not stored, yield the part that holds the state after it.
+    """
+    firsts = [query.next_index(each.last) for each in query.earlier]
     for part in parts:
         if part.begin.index in firsts:
             yield part.begin, part
-        yield from map(_decoded, history.entries_of(part))
-    yield from map(_decoded, newer)
+        yield from map(_decode_entry, history.read_entries(part))
+    yield from map(_decode_entry, newer)
 
 
-def _decoded(entry: Entry) -> tuple[Mark, Judged | None]:
+def _decode_entry(entry: HistoryEntry) -> tuple[LogMark, FilteredEntry | None]:
     index, term, data = entry
     if data is None:
-        return Mark(index, 0), None
-    told = log_entry.decode(data)
-    return Mark(index, told.stamp_us), (index, term, told)
+        return LogMark(index, 0), None
+    decoded = log_entry.decode(data)
+    return LogMark(index, decoded.stamp_us), (index, term, decoded)
 
 
-def _newer(told: Iterator[bytes]) -> Iterator[Entry]:
-    while entries := _read(told, list[Entry]):
+def _receive_newer_entries(frames: Iterator[bytes]) -> Iterator[HistoryEntry]:
+    while entries := _receive_frame(frames, list[HistoryEntry]):
         yield from entries
 
 
-def _items(items: Iterable[Item | Note], about: frozenset[str]) -> Iterator[Item]:
-    """Facts, and what is proposed for these projects."""
+def _filter_items(items: Iterable[Item | Note], about: frozenset[str]) -> Iterator[Item]:
+    """Yield the facts among the items, and the proposals that concern one of the projects in ``about``."""
     for item in items:
         match item:
             case ProposalItem():
-                if _named(item).project in about:
+                if _decode_names(item).project in about:
                     yield item
             case BatchItem(proposals=proposals):
-                chosen = tuple(each for each in proposals if _named(each).project in about)
+                chosen = tuple(each for each in proposals if _decode_names(each).project in about)
                 if chosen:
                     yield item._replace(proposals=chosen)
             case FactItem():
@@ -229,84 +247,94 @@ def _items(items: Iterable[Item | Note], about: frozenset[str]) -> Iterator[Item
                 pass  # notes change no project
 
 
-def _keys_in_batches(entry: LogEntry) -> Iterator[Key]:
-    """The keys that may repeat an earlier operation. A proposal alone enters the log only if it changes something, but
-    a batch does so as a whole."""
+def _keys_in_batches(entry: LogEntry) -> Iterator[LedgerKey]:
+    """Yield the idempotency keys in an entry's batches, because they may repeat an earlier operation.
+
+    A single proposal enters the log only if it changes something, but a batch enters as a whole.
+    """
     batches = (item for item in entry.items if isinstance(item, BatchItem))
-    for named in (_named(each) for batch in batches for each in batch.proposals):
+    for named in (_decode_names(each) for batch in batches for each in batch.proposals):
         yield named.project, named.idem_key
 
 
-def _named(item: ProposalItem) -> _Named:
-    return msgspec.json.decode(item.sent, type=_Named)
+def _decode_names(item: ProposalItem) -> _ProposalNames:
+    return msgspec.json.decode(item.sent, type=_ProposalNames)
 
 
-def _source(part: Part, project: str, ledger: list[LedgerRow]) -> MemorySource:
-    """The state with which a part begins, as far as it matters to a project. ``ledger`` may have later entries too."""
-    opening, rows = history.state_of(part, frozenset((project, CLUSTER)))
+def _load_initial_state(part: HistoryPart, project: str, ledger: list[LedgerRow]) -> MemorySource:
+    """Load the state with which a part begins, as far as it matters to a project.
+
+    ``ledger`` may also have later entries, which are left out.
+    """
+    opening, rows = history.read_state(part, frozenset((project, CLUSTER)))
     source = MemorySource((), opening.position)
-    known = ((name, key, idempotency.decode(row)) for name, key, row in ledger)
-    earlier = tuple(each for each in known if each[2].index <= opening.position.index)
+    decoded = ((name, key, idempotency.decode(row)) for name, key, row in ledger)
+    earlier = tuple(each for each in decoded if each[2].index <= opening.position.index)
     facts = tuple(msgspec.json.decode(fact, type=Known) for fact in opening.facts)
     source.commit(Applied(opening.position, rows=tuple(rows), ledger=earlier, facts=facts))
     return source
 
 
-def _judge(
-    question: Question, begin: Part, events: list[Event], at: Mark, ledger: list[LedgerRow], chart: Chart
-) -> Earlier:
-    """Apply the events to the state in ``begin``. ``at`` is the place that they lead to."""
+def _replay_events(
+    query: PastStateQuery,
+    begin: HistoryPart,
+    events: list[ReplayEvent],
+    at: LogMark,
+    ledger: list[LedgerRow],
+    chart: Chart,
+) -> ReconstructedState:
+    """Apply the events to the state with which ``begin`` starts. ``at`` is the position that they lead to."""
 
-    def begun(part: Part) -> Replay:
-        return Replay(chart, question.cluster_at(part.begin.index), _source(part, question.project, ledger))
+    def start_replay(part: HistoryPart) -> LogReplay:
+        return LogReplay(chart, query.cluster_id_at(part.begin.index), _load_initial_state(part, query.project, ledger))
 
-    replay, steps = begun(begin), list[Step]()
+    replay, steps = start_replay(begin), list[ReplayedStep]()
     for event in events:
-        place = event.begin if isinstance(event, Part) else Mark(event[0], event[2].stamp_us)
-        is_asked = question.since is not None and not _reaches(question.since, place)
-        if isinstance(event, Part):
-            before = replay.machine.project(question.project)
-            replay = begun(event)
+        place = event.begin if isinstance(event, HistoryPart) else LogMark(event[0], event[2].stamp_us)
+        is_asked = query.since is not None and not _includes_entry(query.since, place)
+        if isinstance(event, HistoryPart):
+            before = replay.machine.project(query.project)
+            replay = start_replay(event)
             if is_asked:
-                steps += _restored(before, replay.machine.project(question.project), place.index)
+                steps += _explain_restore(before, replay.machine.project(query.project), place.index)
         else:
             index, term, entry = event
             if is_asked:
-                steps += _steps(replay.machine, Place(index, term, entry.stamp_us), entry, question.project)
+                steps += _explain_entry(replay.machine, Place(index, term, entry.stamp_us), entry, query.project)
             replay.apply(index, term, log_entry.encode(entry))
-        if question.since is not None and len(steps) >= question.steps_max:
+        if query.since is not None and len(steps) >= query.steps_max:
             at = place
             break
-    project = replay.machine.project(question.project)
-    return Earlier(at, [] if project is None else list(state.rows_changed(None, project)), steps)
+    project = replay.machine.project(query.project)
+    return ReconstructedState(at, [] if project is None else list(state.rows_changed(None, project)), steps)
 
 
-def _steps(machine: Machine, place: Place, entry: LogEntry, project: str) -> Iterator[Step]:
-    """What an entry will change in a project."""
+def _explain_entry(machine: Machine, place: Place, entry: LogEntry, project: str) -> Iterator[ReplayedStep]:
+    """Yield the steps by which a log entry will change a project, without applying the entry."""
     layer = machine.pending.open()
     outcomes = layer.explained([outcome for item in entry.items for outcome in layer.judge(place, item)])
     accepted = (each for each in outcomes if isinstance(each, Accepted) and not each.duplicate)
     for record, outcome in zip((step.record for step in layer.steps), accepted, strict=True):
         if record.project == project:
             who = (record.signer, record.on_behalf_of, record.hlc, outcome.changes or ())
-            yield Step(record.index, record.seq, record.transition_name, *who)
+            yield ReplayedStep(record.index, record.seq, record.transition_name, *who)
 
 
-def _restored(before: Project | None, after: Project | None, index: int) -> Iterator[Step]:
-    """What the restore of a cluster changed in a project. Only ``@cluster`` has a record of it."""
+def _explain_restore(before: Project | None, after: Project | None, index: int) -> Iterator[ReplayedStep]:
+    """Yield the step by which the restore of a cluster changed a project. Only ``@cluster`` has such a step."""
     if before is not None and after is not None and before.seq != after.seq:
         last = after.regions.hlc_last
-        moved = tuple(diff.changes(before.regions, after.regions))
-        yield Step(index, after.seq, RESTORED, last.signer, "", last.hlc, moved)
+        changes = tuple(diff.changes(before.regions, after.regions))
+        yield ReplayedStep(index, after.seq, RESTORED, last.signer, "", last.hlc, changes)
 
 
-def _read(told: Iterator[bytes], kind: Any) -> Any:
-    return msgspec.msgpack.decode(next(told), type=kind)
+def _receive_frame(frames: Iterator[bytes], kind: Any) -> Any:
+    return msgspec.msgpack.decode(next(frames), type=kind)
 
 
-def _say(answers: IO[bytes], value: object) -> None:
-    answers.write(history.frame_of(value))
-    answers.flush()
+def _send_frame(output: IO[bytes], value: object) -> None:
+    output.write(history.encode_frame(value))
+    output.flush()
 
 
 if __name__ == "__main__":

@@ -14,105 +14,112 @@ import msgspec
 
 from cluster.storage.store import Store
 
-Record = dict[str, Any]
+RecordFields = dict[str, Any]
 
 
-class End(NamedTuple):
-    """Where a project stands: the number and the hash of its newest record, and the hash of its state."""
+class ProjectHead(NamedTuple):
+    """The sequence number and the hash of a project's newest record, and the hash of its state."""
 
     seq: int
     record_hash: str
     state_hash: str
 
 
-NO_END = End(0, "", "")
+NO_HEAD = ProjectHead(0, "", "")
 
 
-class Side(Protocol):
-    """One of the two: a node, or its store."""
+class StateCopy(Protocol):
+    """One of the two copies of the state that are compared: a running node, or a store on disk."""
 
-    async def ends(self) -> tuple[int, Mapping[str, End]]:
-        """The last applied entry, and where every project stands there or later."""
+    async def read_heads(self) -> tuple[int, Mapping[str, ProjectHead]]:
+        """Return the index of the last applied entry, and the head of every project at that entry or later."""
         ...
 
     async def first_seq(self, project: str) -> int:
-        """The number of a project's oldest record that is not removed."""
+        """Return the number of a project's oldest record that is not removed."""
         ...
 
-    async def record(self, project: str, seq: int) -> Record | None:
-        """The n-th record of a project, or None."""
+    async def record(self, project: str, seq: int) -> RecordFields | None:
+        """Return the n-th record of a project, or None."""
         ...
 
 
-class StoreSide:
-    """A store that no node is running on."""
+class StoredCopy:
+    """The copy of the state in a store that no node is running on."""
 
     def __init__(self, store: Store) -> None:
         self.store = store
 
-    async def ends(self) -> tuple[int, Mapping[str, End]]:
+    async def read_heads(self) -> tuple[int, Mapping[str, ProjectHead]]:
         heads = ((project_id, self.store.head(project_id)) for project_id, _ in self.store.projects())
-        ends = {name: End(head.seq, head.wal_head, head.state_hash) for name, head in heads if head is not None}
+        ends = {name: ProjectHead(head.seq, head.wal_head, head.state_hash) for name, head in heads if head is not None}
         return self.store.position().index, ends
 
     async def first_seq(self, project: str) -> int:
         return self.store.first_seq(project)
 
-    async def record(self, project: str, seq: int) -> Record | None:
+    async def record(self, project: str, seq: int) -> RecordFields | None:
         data = self.store.record(project, seq)
-        return None if data is None else msgspec.json.decode(data, type=Record)
+        return None if data is None else msgspec.json.decode(data, type=RecordFields)
 
 
-class Difference(NamedTuple):
-    """The first records that differ. Each may be None: nothing was accepted there. If both are, the states differ
-    though all records are equal. With ``may_be_earlier``, one side has removed the records before these."""
+class RecordDifference(NamedTuple):
+    """The first records of a project that differ between two copies of the state.
+
+    A record is None if that copy accepted nothing there. If both are None, the states differ although all records are
+    equal. With ``may_be_earlier``, one copy has removed the records before these.
+    """
 
     entry: int
     project: str
     seq: int
-    records: tuple[Record | None, Record | None]
+    records: tuple[RecordFields | None, RecordFields | None]
     may_be_earlier: bool = False
 
 
-class Compared(NamedTuple):
-    """The result: both sides were compared up to the entry ``upto``. ``not_compared`` are the projects of which one
-    side has removed all records that the other has."""
+class CopyComparison(NamedTuple):
+    """The result of comparing two copies of the state up to the log entry ``upto``.
+
+    ``not_compared`` lists the projects of which one copy has removed all records that the other has.
+    """
 
     upto: int
-    difference: Difference | None
+    difference: RecordDifference | None
     not_compared: tuple[str, ...] = ()
 
 
-async def compare(one: Side, other: Side) -> Compared:
-    """Compare two sides as far as both have applied the log."""
-    (applied, ends), (others_applied, others_ends) = await one.ends(), await other.ends()
-    upto, found = min(applied, others_applied), list[Difference]()
+async def compare_copies(one: StateCopy, other: StateCopy) -> CopyComparison:
+    """Find the first difference between two copies of the state, as far as both have applied the log."""
+    (applied, ends), (others_applied, others_ends) = await one.read_heads(), await other.read_heads()
+    upto, differences = min(applied, others_applied), list[RecordDifference]()
     for project in sorted({*ends, *others_ends}):
-        end, others_end = ends.get(project, NO_END), others_ends.get(project, NO_END)
+        end, others_end = ends.get(project, NO_HEAD), others_ends.get(project, NO_HEAD)
         if end != others_end:
-            found.append(await _first_in(project, min(end.seq, others_end.seq), one, other))
-    first = min((each for each in found if each.entry <= upto), default=None, key=_entry_of)
-    return Compared(upto, first, tuple(each.project for each in found if each.may_be_earlier and each.entry > upto))
+            differences.append(await _find_first_difference(project, min(end.seq, others_end.seq), one, other))
+    first = min((each for each in differences if each.entry <= upto), default=None, key=_entry_index)
+    return CopyComparison(
+        upto, first, tuple(each.project for each in differences if each.may_be_earlier and each.entry > upto)
+    )
 
 
-def _entry_of(difference: Difference) -> int:
+def _entry_index(difference: RecordDifference) -> int:
     return difference.entry
 
 
-async def _first_in(project: str, both_have: int, one: Side, other: Side) -> Difference:
-    """The first difference in a project, which has reached record ``both_have`` on both sides."""
+async def _find_first_difference(project: str, both_have: int, one: StateCopy, other: StateCopy) -> RecordDifference:
+    """Find by binary search the first record of a project that differs. Both copies have reached ``both_have``."""
 
-    async def records(seq: int) -> tuple[Record | None, Record | None]:
+    async def read_both(seq: int) -> tuple[RecordFields | None, RecordFields | None]:
         return await one.record(project, seq), await other.record(project, seq)
 
     oldest = max(await one.first_seq(project), await other.first_seq(project))
     same, differs = oldest - 1, max(oldest, both_have + 1)
     probe = both_have  # most often, one side is only a little behind
     while differs - same > 1:
-        left, right = await records(probe)
+        left, right = await read_both(probe)
         same, differs = (probe, differs) if left == right else (same, probe)
         probe = (same + differs) // 2
-    found = await records(differs)
-    seen = found if any(found) else await records(same)
-    entry = min((each["index"] for each in seen if each), default=0)
-    return Difference(entry, project, differs, found, may_be_earlier=1 < oldest == differs)
+    differing = await read_both(differs)
+    nearest = differing if any(differing) else await read_both(same)
+    entry = min((each["index"] for each in nearest if each), default=0)
+    return RecordDifference(entry, project, differs, differing, may_be_earlier=1 < oldest == differs)

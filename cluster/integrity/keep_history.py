@@ -4,34 +4,33 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.integrity.stored import first_logged, log
+from cluster.integrity.stored import first_log_index, read_log
 from cluster.storage import kv
-from cluster.storage.history import History, Limits
+from cluster.storage.history import History, HistoryLimits
 from cluster.storage.kv import KeyValue
 from cluster.storage.store import Store
 
 
-def keep(directory: Path, limits: Limits | None, target: KeyValue, base: KeyValue | None) -> None:
-    """Add the entries up to the state in ``target`` that are not kept yet, and remove what exceeds the limits, if
-    there are any.
+def update_history(directory: Path, limits: HistoryLimits | None, target: KeyValue, base: KeyValue | None) -> None:
+    """Add the log entries up to the state in ``target`` to the history, and prune it to the limits if any are given.
 
-    If entries before them are missing, because the node fetched a snapshot or is new to this, a new part begins: with
-    the state in ``base``, if the log reaches back to it, else with that in ``target``.
+    If entries before them are missing, because the node fetched a snapshot or had no history yet, a new part begins:
+    with the state in ``base``, if the log reaches back to it, else with that in ``target``.
 
     Raises:
         OSError: something cannot be written. What was kept before stays.
     """
-    history, store, first = History(directory), Store(target), first_logged(target)
+    history, store, first = History(directory), Store(target), first_log_index(target)
     parts, upto = history.parts(), store.position()
     if not parts or first > parts[-1].end.index + 1:
         earlier = None if base is None else Store(base)
-        history.begin(store if earlier is None or first > earlier.position().index + 1 else earlier)
+        history.start_part(store if earlier is None or first > earlier.position().index + 1 else earlier)
     after = history.parts()[-1].end.index
     try:
         if after < upto.index:
-            history.add(log(target, after + 1, upto.index), upto)
-        if history.is_full():
-            history.begin(store)
+            history.append_entries(read_log(target, after + 1, upto.index), upto)
+        if history.needs_new_part():
+            history.start_part(store)
     finally:  # on a full disk, too
         if limits is not None:
             room = sum(part.size for part in history.parts()) + kv.free_bytes(directory)

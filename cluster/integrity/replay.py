@@ -1,6 +1,7 @@
-"""Rebuilds a machine from a state and the log entries after it. All replays use this module: `swoosh verify`,
-the check of new snapshots, earlier states, and the restore of a cluster. The state may be a genesis, a store, a
-snapshot or a kept part of the history. It is only read.
+"""Rebuilds a machine from a state and the log entries after it.
+
+All replays use this module: `swoosh verify`, the check of new snapshots, earlier states, and the restore of a cluster.
+The state may be a genesis, a store, a snapshot or a part of the history. It is only read.
 """
 
 from __future__ import annotations
@@ -10,8 +11,8 @@ from swoosh.idempotency import LedgerEntry
 from swoosh.machine import Applied, Machine, Source
 
 
-class Replay:
-    """A machine that continues from ``base``. Changes and used idempotency keys are kept in memory."""
+class LogReplay:
+    """Applies log entries on top of the state ``base``, and keeps all changes and idempotency keys in memory."""
 
     def __init__(self, chart: Chart, cluster_id: str, base: Source) -> None:
         self._ledger: dict[tuple[str, str], LedgerEntry] = {}
@@ -20,11 +21,11 @@ class Replay:
         self.machine = Machine(chart, cluster_id, self)
 
     def ledger(self, project_id: str, idem_key: str) -> LedgerEntry | None:
-        """What an idempotency key was used for, as of the last applied entry."""
+        """Return the outcome stored for an idempotency key as of the last applied entry, or None."""
         return self._ledger.get((project_id, idem_key)) or self._base_ledger(project_id, idem_key)
 
     def apply(self, index: int, term: int, data: bytes | None) -> Applied:
-        """Apply the next entry, and say what it changes.
+        """Apply the next log entry, and return what it has changed.
 
         Raises:
             ChartError: this build lacks the chart that must judge it.

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from cluster.integrity.checkpoints import is_due
-from cluster.integrity.stored import Finding, Subject, fields_of, log, short
-from cluster.storage.history import Entry
+from cluster.integrity.checkpoints import is_hash_report_due
+from cluster.integrity.stored import Finding, StoreUnderCheck, decode_object, read_log, shorten_value
+from cluster.storage.history import HistoryEntry
 from cluster.storage.store import Store
 from swoosh import entry as log_entry
 from swoosh import submission
@@ -21,35 +21,36 @@ from swoosh.machine import Applied, Source
 from swoosh.outcome import Refused
 
 
-def differences(found: Subject, base: Source | None, *, audited: bool = False) -> list[Finding]:
-    """The first difference between the store and a replay that begins with ``base``, or with the genesis. In an audit,
-    also the signers that were not registered.
+def find_replay_differences(subject: StoreUnderCheck, base: Source | None, *, audited: bool = False) -> list[Finding]:
+    """Replay the log from ``base`` or from the genesis, and return the first difference from the store.
+
+    With ``audited``, also return a finding for each signer that was not registered.
 
     Raises:
         Corrupt: the base is damaged, or entries after it are missing.
         ChartError: this build lacks a chart that must judge an entry.
     """
-    replay, stored = found.replay(base), found.machine()
-    noted: dict[int, str] = {}
-    strangers: list[Finding] = []
-    for entry in log(found.store.kv, replay.machine.position.index + 1, stored.position.index):
+    replay, stored = subject.create_replay(base), subject.create_machine()
+    replayed_hashes: dict[int, str] = {}
+    unregistered: list[Finding] = []
+    for entry in read_log(subject.store.kv, replay.machine.position.index + 1, stored.position.index):
         if audited:
-            strangers += _unregistered_signers(entry, replay.machine.registry)
+            unregistered += _find_unregistered_signers(entry, replay.machine.registry)
         applied = replay.apply(*entry)
-        different = _first_difference(found.store, applied) or _disagreement(noted, applied)
+        different = _compare_with_store(subject.store, applied) or _compare_with_checkpoints(replayed_hashes, applied)
         if different is not None:
-            return [*strangers, different]
-        if is_due(applied):
-            noted[applied.position.index] = replay.machine.cluster_hash
+            return [*unregistered, different]
+        if is_hash_report_due(applied):
+            replayed_hashes[applied.position.index] = replay.machine.cluster_hash
     ends = [f"{machine.position} with {machine.cluster_hash}" for machine in (replay.machine, stored)]
     if ends[0] == ends[1]:
-        return strangers
+        return unregistered
     reason = f"replay ends at {ends[0]}, the store is at {ends[1]}"
-    return [*strangers, Finding("replay", f"index {stored.position.index}", reason)]
+    return [*unregistered, Finding("replay", f"index {stored.position.index}", reason)]
 
 
-def _unregistered_signers(entry: Entry, registry: Registry) -> Iterator[Finding]:
-    """Signers of an entry's items that were not registered before that entry."""
+def _find_unregistered_signers(entry: HistoryEntry, registry: Registry) -> Iterator[Finding]:
+    """Yield a finding for each signer in a log entry that was not registered, or was revoked, before that entry."""
     index, _, data = entry
     try:
         items = () if data is None else log_entry.decode(data).items
@@ -59,17 +60,17 @@ def _unregistered_signers(entry: Entry, registry: Registry) -> Iterator[Finding]
     for number, (item, names) in enumerate(zip(items, signers, strict=True)):
         unsigned = isinstance(item, ProposalItem) and item.trusted
         for name in dict.fromkeys(names):
-            held = registry.cluster.identities.entries.get(name)
-            if unsigned and held is not None:
+            identity = registry.cluster.identities.entries.get(name)
+            if unsigned and identity is not None:
                 reason = f"taken unsigned in the name of {name}, who is registered"
-            elif not unsigned and (held is None or held.revoked):
-                reason = f"{name} was {'revoked' if held else 'not registered'} at this place in the log"
+            elif not unsigned and (identity is None or identity.revoked):
+                reason = f"{name} was {'revoked' if identity else 'not registered'} at this place in the log"
             else:
                 continue
             yield Finding("signature", f"index {index} item {number}", reason)
 
 
-def _first_difference(store: Store, applied: Applied) -> Finding | None:
+def _compare_with_store(store: Store, applied: Applied) -> Finding | None:
     accepted = {(project_id, key) for project_id, key, _ in applied.ledger}
     for outcome in applied.outcomes:
         if isinstance(outcome, Refused) and (outcome.project, outcome.idem_key) not in accepted:
@@ -80,38 +81,43 @@ def _first_difference(store: Store, applied: Applied) -> Finding | None:
                 return Finding("replay", place, f"stored is that it was accepted, replay refuses it: {reason}")
     for (record, data), (decided, decided_data) in zip(applied.records, applied.decisions, strict=True):
         place = f"{record.project} seq {record.seq}, index {record.index}"
-        kept = store.record(record.project, record.seq)
-        if kept is None and record.seq < store.first_seq(record.project):
+        stored_data = store.record(record.project, record.seq)
+        if stored_data is None and record.seq < store.first_seq(record.project):
             continue  # the cluster hash at the end covers it
-        if kept != data:
-            return Finding("replay", place, f"WAL record: {_differing(kept, data)}")
-        kept = store.decision(decided.dr_id)
-        if kept != decided_data:
-            return Finding("replay", place, f"Decision Record {decided.dr_id}: {_differing(kept, decided_data)}")
+        if stored_data != data:
+            return Finding("replay", place, f"WAL record: {_describe_differences(stored_data, data)}")
+        stored_data = store.decision(decided.dr_id)
+        if stored_data != decided_data:
+            return Finding(
+                "replay", place, f"Decision Record {decided.dr_id}: {_describe_differences(stored_data, decided_data)}"
+            )
     for seq, submitted in applied.submissions:
         place = f"{submitted.project} seq {seq}"
-        kept, data = store.submission(submitted.project, seq), submission.encode(submitted)
-        if kept != data and seq >= store.first_seq(submitted.project):
-            return Finding("replay", place, f"submission record: {_differing(kept, data)}")
+        stored_data, data = store.submission(submitted.project, seq), submission.encode(submitted)
+        if stored_data != data and seq >= store.first_seq(submitted.project):
+            return Finding("replay", place, f"submission record: {_describe_differences(stored_data, data)}")
     return None
 
 
-def _disagreement(noted: Mapping[int, str], applied: Applied) -> Finding | None:
-    """Where the nodes had agreed on another state than the replay gives."""
+def _compare_with_checkpoints(replayed_hashes: Mapping[int, str], applied: Applied) -> Finding | None:
+    """Return a finding if a checkpoint in this entry names another cluster hash than the replay gave."""
     for note in applied.notes:
         if isinstance(note, CheckpointItem) and note.cluster_hash:
-            replayed = noted.get(note.at, note.cluster_hash)
+            replayed = replayed_hashes.get(note.at, note.cluster_hash)
             if replayed != note.cluster_hash:
                 reason = f"{', '.join(note.nodes)} agreed on {note.cluster_hash}, replay gives {replayed}"
                 return Finding("replay", f"index {note.at}", reason)
     return None
 
 
-def _differing(kept: bytes | None, given: bytes) -> str:
-    """The names of the members in which two canonical objects differ."""
-    if kept is None:
+def _describe_differences(stored_data: bytes | None, replayed_data: bytes) -> str:
+    """Describe the fields in which a stored JSON object differs from the one that the replay gave."""
+    if stored_data is None:
         return "replay gives one, none is stored"
-    stored, replayed = fields_of(kept), fields_of(given)
+    stored, replayed = decode_object(stored_data), decode_object(replayed_data)
     names = [name for name in sorted({*stored, *replayed}) if stored.get(name) != replayed.get(name)]
-    texts = [f"{name} is {short(stored.get(name))}, replay gives {short(replayed.get(name))}" for name in names]
+    texts = [
+        f"{name} is {shorten_value(stored.get(name))}, replay gives {shorten_value(replayed.get(name))}"
+        for name in names
+    ]
     return "; ".join(texts) or "the same members in other bytes"

@@ -1,4 +1,4 @@
-"""A node's store as files on disk: creating it, finding out its condition, and moving it aside.
+"""Creates a node's store on disk, diagnoses its condition, and moves it aside.
 
 A node whose store is created by accident has forgotten its votes. So a store is created only on request, in three
 cases: for a new cluster, for a node of a new cluster on its own machine (both `swoosh init`), and in place of a lost
@@ -27,9 +27,9 @@ from cluster.runtime.randomness import Entropy
 from cluster.security import owners
 from cluster.storage.history import History
 from cluster.storage.kv import KeyValue, RocksKeyValue, StoreMissing, sync_directory
-from cluster.storage.purge import cleaned_in, mark_set_aside
+from cluster.storage.purge import mark_set_aside, read_cleaned_marker
 from cluster.storage.snapshot_install import CURRENT_NAME, INCOMING_NAME, READY_NAME
-from cluster.storage.snapshots import is_ours
+from cluster.storage.snapshots import is_snapshot_directory
 from cluster.storage.store import ORIGIN, Store
 from cluster.storage.sync_marker import FileWitness
 from swoosh import genesis as genesis_document
@@ -44,27 +44,29 @@ REPLACEABLE = frozenset({ExitCode.DAMAGED, ExitCode.ROLLED_BACK})
 
 
 @dataclass(frozen=True, slots=True)
-class Condition:
-    """The condition of a store.
+class StoreCondition:
+    """Says whether a store is healthy, and if not, why `serve` would refuse it.
 
     Attributes:
-        fault: the exit code with which `serve` would refuse it; None for a healthy one.
+        exit_code: the exit code with which `serve` would refuse the store; None for a healthy one.
         reason: the same in words.
         rejoining: the store replaces another and is not accepted yet.
     """
 
-    fault: ExitCode | None
+    exit_code: ExitCode | None
     reason: str
     rejoining: bool = False
 
     @property
     def replaceable(self) -> bool:
         """Whether it is certain that this store cannot be used any more."""
-        return self.fault in REPLACEABLE
+        return self.exit_code in REPLACEABLE
 
 
-def create(settings: Config, genesis: Genesis, chart: Chart, entropy: Entropy, *, rejoining: bool = False) -> None:
-    """Create an empty log, the genesis state before the first entry, and the witness of both, synced.
+def create_store(
+    settings: Config, genesis: Genesis, chart: Chart, entropy: Entropy, *, rejoining: bool = False
+) -> None:
+    """Create a node's store with an empty log, the genesis state and the witness file, and sync them.
 
     Raises:
         FileExistsError: there is already a store or a witness.
@@ -72,18 +74,18 @@ def create(settings: Config, genesis: Genesis, chart: Chart, entropy: Entropy, *
     kv = RocksKeyValue.create(settings.store_path)
     rows, documents = genesis_document.initial_rows(genesis, chart), {"genesis": genesis_document.encode(genesis)}
     store = Store.create(kv, rows, ORIGIN, documents)
-    promise(settings, kv, entropy, term=restore.first_term(genesis), rejoining=rejoining)
+    create_journal(settings, kv, entropy, term=restore.first_term(genesis), rejoining=rejoining)
     if not genesis.origin:  # the genesis of a restored cluster does not hold its state
-        History(settings.history_path).begin(store)
+        History(settings.history_path).start_part(store)
     kv.close()
     give_to_owner(settings)
     sync_directory(settings.data_dir)
 
 
-def promise(
+def create_journal(
     settings: Config, kv: KeyValue, entropy: Entropy, *, index: int = 0, term: int = 0, rejoining: bool = False
 ) -> None:
-    """Give a store its own log, witness file, and Raft term and vote. Arguments as for ``Journal.create``."""
+    """Give a store its own log, witness file, and Raft term and vote. The arguments are those of ``Journal.create``."""
     with closing(FileWitness.create(settings.witness_path)) as witness:
         Journal.create(
             kv,
@@ -122,11 +124,11 @@ def check_access(settings: Config) -> None:
     check(settings.witness_path, "r+b")
 
 
-def examine(settings: Config, chart: Chart | None = None) -> Condition:
+def diagnose_store(settings: Config, chart: Chart | None = None) -> StoreCondition:
     """Find out what `serve` would say about the store, without changing it.
 
     This covers what `serve` checks at its start. With `chart` it also reads everything, as `serve` does later, which
-    takes as long as the store is large.
+    takes long for a large store.
     """
     try:
         with ExitStack() as stack:
@@ -135,55 +137,59 @@ def examine(settings: Config, chart: Chart | None = None) -> Condition:
             check_access(settings)
             kv = stack.enter_context(closing(RocksKeyValue.open(settings.store_path)))
             witness = stack.enter_context(closing(FileWitness.open(settings.witness_path)))
-            journal = Journal.examine(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)
-            if not journal.reaches(Store(kv).position().index):
-                return Condition(ExitCode.DAMAGED, "the log does not reach the state")
-            if chart is not None and (findings := verify.examine(kv, chart).findings):
-                return Condition(ExitCode.DAMAGED, str(findings[0]))
-            return Condition(None, "the store is healthy", journal.rejoining)
+            journal = Journal.open_read_only(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)
+            if not journal.continues_from(Store(kv).position().index):
+                return StoreCondition(ExitCode.DAMAGED, "the log does not reach the state")
+            if chart is not None and (findings := verify.verify_store(kv, chart).findings):
+                return StoreCondition(ExitCode.DAMAGED, str(findings[0]))
+            return StoreCondition(None, "the store is healthy", journal.rejoining)
     except exits.Stopped as stop:
-        return Condition(stop.code, stop.reason)
+        return StoreCondition(stop.code, stop.reason)
     except (StoreMissing, FileNotFoundError, Corrupt) as error:
-        return Condition(ExitCode.DAMAGED, str(error))
+        return StoreCondition(ExitCode.DAMAGED, str(error))
 
 
 def is_installing(settings: Config) -> bool:
-    """Whether a snapshot from a peer is ready to replace this store's state."""
+    """Return whether a snapshot from a peer is ready to replace this store's state."""
     return (settings.data_dir / READY_NAME).exists()
 
 
 def set_aside(settings: Config) -> list[Path]:
-    """Rename store, witness, snapshots and an unfinished install to `<name>.damaged-<n>`. Returns the new paths.
+    """Rename store, witness, snapshots and an unfinished install to `<name>.damaged-<n>`. Return the new paths.
 
     The store is moved first: if this is interrupted, a witness without a store still shows that the store is lost.
     """
     installing = [settings.data_dir / name for name in (CURRENT_NAME, INCOMING_NAME, READY_NAME)]
-    return _move(settings, [settings.store_path, settings.witness_path, *_snapshots(settings), *installing])
+    return _move_aside(
+        settings, [settings.store_path, settings.witness_path, *_list_snapshot_directories(settings), *installing]
+    )
 
 
 def set_snapshots_aside(settings: Config) -> list[Path]:
     """Move only the snapshots and the history aside. They may hold the wrong state too, and peers borrow snapshots."""
-    return _move(settings, [*_snapshots(settings), settings.history_path])
+    return _move_aside(settings, [*_list_snapshot_directories(settings), settings.history_path])
 
 
-def _snapshots(settings: Config) -> list[Path]:
-    """The snapshots, one by one: their directory may be a file system of its own, which cannot be renamed."""
-    return sorted(path for path in settings.snapshots_path.glob("*") if path.name.isdecimal() and is_ours(path))
+def _list_snapshot_directories(settings: Config) -> list[Path]:
+    """List the snapshots one by one, because their parent may be a mount point, which cannot be renamed."""
+    return sorted(
+        path for path in settings.snapshots_path.glob("*") if path.name.isdecimal() and is_snapshot_directory(path)
+    )
 
 
-def _move(settings: Config, places: list[Path]) -> list[Path]:
-    number, cleaned = 1, cleaned_in(settings.store_path)
-    while any(_beside(path, number).exists() for path in places):
+def _move_aside(settings: Config, paths: list[Path]) -> list[Path]:
+    number, cleaned = 1, read_cleaned_marker(settings.store_path)
+    while any(_damaged_path(path, number).exists() for path in paths):
         number += 1
     moved = []
-    for path in places:
+    for path in paths:
         if path.exists():
-            moved.append(path.rename(_beside(path, number)))
+            moved.append(path.rename(_damaged_path(path, number)))
             sync_directory(path.parent)
             if path.name != INCOMING_NAME:  # that came from a peer, which may not have cleaned up
                 mark_set_aside(moved[-1], cleaned)
     return moved
 
 
-def _beside(path: Path, number: int) -> Path:
+def _damaged_path(path: Path, number: int) -> Path:
     return path.with_name(f"{path.name}.damaged-{number}")

@@ -1,4 +1,4 @@
-"""Read-only access to a store and its log, for the integrity checks."""
+"""Gives the integrity checks read-only access to a store and its log."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from cluster.integrity.replay import Replay
-from cluster.raft.journal import Journal, Meta
+from cluster.integrity.replay import LogReplay
+from cluster.raft.journal import Journal, JournalMeta
 from cluster.raft.replica import payload_of
-from cluster.storage.history import Entry
+from cluster.storage.history import HistoryEntry
 from cluster.storage.kv import KeyValue
 from cluster.storage.store import ORIGIN, Store
 from cluster.storage.sync_marker import MemoryWitness
@@ -22,15 +22,15 @@ from swoosh.machine import Machine, MemorySource, Source
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """A failed check: which one, where, and what was seen."""
+    """A problem that an integrity check has found: the name of the check, the place in the data, and the reason."""
 
     check: str
     place: str
     reason: str
 
 
-class Subject(NamedTuple):
-    """What is examined: a store and its genesis, with the charts of this build."""
+class StoreUnderCheck(NamedTuple):
+    """A store that is being checked, with its genesis and the statecharts of this build."""
 
     store: Store
     chart: Chart
@@ -38,22 +38,22 @@ class Subject(NamedTuple):
 
     @property
     def cluster_id(self) -> str:
-        """The cluster id to which its signatures are bound."""
+        """The cluster id to which the signatures in this store are bound."""
         return genesis.cluster_id(self.genesis)
 
-    def machine(self) -> Machine:
-        """A machine on the store."""
+    def create_machine(self) -> Machine:
+        """Create a state machine that reads from this store."""
         return Machine(self.chart, self.cluster_id, self.store)
 
-    def replay(self, base: Source | None = None) -> Replay:
-        """A replay that begins with ``base``, or with the genesis."""
+    def create_replay(self, base: Source | None = None) -> LogReplay:
+        """Create a replay that starts from the state ``base``, or from the genesis."""
         if base is None:
             base = MemorySource(genesis.initial_projects(self.genesis, self.chart), ORIGIN)
-        return Replay(self.chart, self.cluster_id, base)
+        return LogReplay(self.chart, self.cluster_id, base)
 
 
-def subject(kv: KeyValue, chart: Chart) -> Subject:
-    """Prepare a store for examination.
+def open_for_check(kv: KeyValue, chart: Chart) -> StoreUnderCheck:
+    """Read the state and the genesis of a store, so that the store can be checked.
 
     Raises:
         Corrupt: it holds no state or no genesis.
@@ -62,50 +62,50 @@ def subject(kv: KeyValue, chart: Chart) -> Subject:
     document = store.meta("genesis")
     if document is None:
         raise Corrupt("the store holds no genesis document")
-    return Subject(store, chart, genesis.decode(document))
+    return StoreUnderCheck(store, chart, genesis.decode(document))
 
 
-def first_logged(kv: KeyValue) -> int:
-    """The index at which the log in a store begins."""
-    return _journal(kv).first_index
+def first_log_index(kv: KeyValue) -> int:
+    """Return the index at which the log in a store begins."""
+    return _open_journal(kv).first_index
 
 
-def last_logged(kv: KeyValue) -> int:
-    """The index at which the log in a store ends."""
-    return _journal(kv).last_index
+def last_log_index(kv: KeyValue) -> int:
+    """Return the index at which the log in a store ends."""
+    return _open_journal(kv).last_index
 
 
-def log(kv: KeyValue, first: int, last: int) -> Iterator[Entry]:
-    """Entries ``first`` to ``last`` of the log in a store. A damaged log ends the process.
+def read_log(kv: KeyValue, first: int, last: int) -> Iterator[HistoryEntry]:
+    """Yield the entries ``first`` to ``last`` of the log in a store. A damaged log ends the process.
 
     Raises:
         Corrupt: the log does not reach that far.
     """
-    journal, index = _journal(kv), first
+    journal, index = _open_journal(kv), first
     while index <= last:
         base = journal.first_index
-        found = journal[index - base : last + 1 - base] if index >= base else []
-        if not found:
+        entries = journal[index - base : last + 1 - base] if index >= base else []
+        if not entries:
             raise Corrupt(f"the log holds {base} to {journal.last_index}; entry {index} is not there")
-        for command, at, term in found:
+        for command, at, term in entries:
             yield at, term, payload_of(command)
-        index += len(found)
+        index += len(entries)
 
 
-def _journal(kv: KeyValue) -> Journal:
-    """The log, for reading only. Without barriers, the rest of the journal's state is not used."""
-    return Journal(kv, MemoryWitness(), Meta("", "", b"", boots=0, sequence=0, term=0, vote=None, commit=0))
+def _open_journal(kv: KeyValue) -> Journal:
+    """Open a store's log for reading only. The placeholder for term and vote is never used, as nothing is synced."""
+    return Journal(kv, MemoryWitness(), JournalMeta("", "", b"", boots=0, sequence=0, term=0, vote=None, commit=0))
 
 
-def fields_of(sent: bytes) -> dict[str, Any]:
-    """The fields of a stored JSON object. Raises Corrupt if it is none."""
+def decode_object(sent: bytes) -> dict[str, Any]:
+    """Decode a stored JSON object. Raise Corrupt if the data is not one."""
     try:
         return msgspec.json.decode(sent, type=dict[str, Any])
     except UNREADABLE as error:
         raise Corrupt(f"object does not decode: {error}") from None
 
 
-def short(value: object) -> str:
-    """A value as a finding shows it."""
+def shorten_value(value: object) -> str:
+    """Convert a value to text for a finding, cut off after 200 characters."""
     text = value.decode(errors="replace") if isinstance(value, bytes) else str(value)
     return text if len(text) <= 200 else text[:200] + "…"

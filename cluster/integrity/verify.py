@@ -12,12 +12,12 @@ from itertools import islice
 import msgspec
 
 from cluster.integrity.chains import verify_chains, verify_state
-from cluster.integrity.replay_check import differences
+from cluster.integrity.replay_check import find_replay_differences
 from cluster.integrity.signatures import verify_signatures
-from cluster.integrity.stored import Finding, Subject, first_logged, log, subject
+from cluster.integrity.stored import Finding, StoreUnderCheck, first_log_index, open_for_check, read_log
 from cluster.storage import layout
 from cluster.storage.kv import KeyValue
-from cluster.storage.store import ORIGIN, Checkpoint, Store, opened
+from cluster.storage.store import ORIGIN, Checkpoint, Store, unwrap_row
 from swoosh import snapshot
 from swoosh.chart import Chart
 from swoosh.errors import ChartError, Corrupt, Malformed
@@ -26,7 +26,7 @@ from swoosh.snapshot import Manifest
 FINDINGS_MAX = 100
 
 
-class Report(msgspec.Struct, frozen=True):
+class IntegrityReport(msgspec.Struct, frozen=True):
     """The result of checks on a store as of ``index``.
 
     ``unchecked`` lists what could not be checked and why; that is not a finding. At most ``FINDINGS_MAX`` findings are
@@ -41,76 +41,78 @@ class Report(msgspec.Struct, frozen=True):
     replay_start: int = 0
 
 
-def examine(kv: KeyValue, chart: Chart) -> Report:
-    """Check state, chains and signatures of a store."""
+def verify_store(kv: KeyValue, chart: Chart) -> IntegrityReport:
+    """Verify the state, the chains of records and the signatures in a store."""
     try:
-        found = subject(kv, chart)
-        upto, first = found.store.position().index, max(first_logged(kv), 1)
-        findings = [*verify_state(found), *islice(verify_chains(found), FINDINGS_MAX)]
-        findings += islice(verify_signatures(log(kv, first, upto), found), FINDINGS_MAX)
+        subject = open_for_check(kv, chart)
+        upto, first = subject.store.position().index, max(first_log_index(kv), 1)
+        findings = [*verify_state(subject), *islice(verify_chains(subject), FINDINGS_MAX)]
+        findings += islice(verify_signatures(read_log(kv, first, upto), subject), FINDINGS_MAX)
     except (Corrupt, Malformed) as error:
-        return Report(0, (Finding("state", "store", str(error)),))
+        return IntegrityReport(0, (Finding("state", "store", str(error)),))
     unchecked = (f"signatures before index {first}, where the log begins",) if first > 1 else ()
-    return Report(upto, tuple(findings[:FINDINGS_MAX]), unchecked, found.store.checkpoint)
+    return IntegrityReport(upto, tuple(findings[:FINDINGS_MAX]), unchecked, subject.store.checkpoint)
 
 
-def examine_replay(kv: KeyValue, chart: Chart, base: KeyValue | None = None, *, audited: bool = False) -> Report:
+def verify_by_replay(
+    kv: KeyValue, chart: Chart, base: KeyValue | None = None, *, audited: bool = False
+) -> IntegrityReport:
     """Replay the log of a store from the state in ``base``, or from the genesis, and compare the result with the store.
 
-    ``audited``: also check every signer against the identities in force at that point. A running node leaves this out:
-    items that the reducer refuses change no state, and one bad leader must not be able to stop every node with an
+    With ``audited``, also check every signer against the identities in force at that point. A running node leaves this
+    out: items that the reducer refuses change no state, and one bad leader must not be able to stop every node with an
     entry.
     """
     try:
-        found, earlier = subject(kv, chart), Store(base) if base is not None else None
-        upto, after = found.store.position().index, ORIGIN.index if earlier is None else earlier.position().index
-        obstacle = _obstacle(found, earlier, after)
+        subject, earlier = open_for_check(kv, chart), Store(base) if base is not None else None
+        upto, after = subject.store.position().index, ORIGIN.index if earlier is None else earlier.position().index
+        obstacle = _find_replay_obstacle(subject, earlier, after)
         if obstacle is not None:
-            return Report(upto, (), (f"replay: {obstacle}",))
+            return IntegrityReport(upto, (), (f"replay: {obstacle}",))
         try:
-            findings = [*verify_state(found), *differences(found, earlier, audited=audited)]
+            findings = [*verify_state(subject), *find_replay_differences(subject, earlier, audited=audited)]
         except ChartError as error:
-            return Report(upto, (), (f"replay: {error}",))
+            return IntegrityReport(upto, (), (f"replay: {error}",))
     except (Corrupt, Malformed) as error:
-        return Report(0, (Finding("state", "store", str(error)),))
-    return Report(upto, tuple(findings[:FINDINGS_MAX]), replay_start=after)
+        return IntegrityReport(0, (Finding("state", "store", str(error)),))
+    return IntegrityReport(upto, tuple(findings[:FINDINGS_MAX]), replay_start=after)
 
 
-def examine_projects(kv: KeyValue, chart: Chart) -> Report:
-    """Check that every project in a snapshot has its hash, and all together that of the manifest."""
+def verify_projects(kv: KeyValue, chart: Chart) -> IntegrityReport:
+    """Verify that each project in a snapshot matches its hash, and that all together match the manifest."""
     try:
-        found = subject(kv, chart)
-        return Report(found.store.position().index, tuple(verify_state(found)[:FINDINGS_MAX]))
+        subject = open_for_check(kv, chart)
+        return IntegrityReport(subject.store.position().index, tuple(verify_state(subject)[:FINDINGS_MAX]))
     except (Corrupt, Malformed) as error:
-        return Report(0, (Finding("state", "store", str(error)),))
+        return IntegrityReport(0, (Finding("state", "store", str(error)),))
 
 
-def examine_state(kv: KeyValue, chart: Chart, manifest: Manifest) -> Report:
+def verify_checkpoint(kv: KeyValue, chart: Chart, manifest: Manifest) -> IntegrityReport:
     """Check that a checkpoint is the state that its manifest describes.
 
     Every project is loaded and hashed, the log must reach that state, and every other row must pass its checksum.
     Otherwise a damaged row could spread from disk to disk.
     """
     try:
-        found = subject(kv, chart)
+        subject = open_for_check(kv, chart)
         for family in layout.REPLICATED:
             for key, row in kv.iterate(family):
-                opened(family, key, row)
-        snapshot.check(manifest, found.machine())
+                unwrap_row(family, key, row)
+        snapshot.check(manifest, subject.create_machine())
         index = manifest.last_applied_index
-        for _ in log(kv, max(1, index - 1), index):
+        for _ in read_log(kv, max(1, index - 1), index):
             pass
     except (Corrupt, Malformed) as error:
-        return Report(0, (Finding("state", "checkpoint", str(error)),))
-    return Report(index, ())
+        return IntegrityReport(0, (Finding("state", "checkpoint", str(error)),))
+    return IntegrityReport(index, ())
 
 
-def _obstacle(found: Subject, earlier: Store | None, after: int) -> str | None:
-    """Why a replay cannot begin: entries are missing, or this build lacks the first chart."""
-    first = first_logged(found.store.kv)
+def _find_replay_obstacle(subject: StoreUnderCheck, earlier: Store | None, after: int) -> str | None:
+    """Return why a replay cannot start, or None. Entries may be missing, or this build may lack the first chart."""
+    first = first_log_index(subject.store.kv)
     if first > after + 1:
-        cause = f"; an erasure at index {first - 1} has deleted the rest" * (first - 1 == found.store.erased_at)
+        cause = f"; an erasure at index {first - 1} has deleted the rest" * (first - 1 == subject.store.erased_at)
         return f"the log begins at index {first}, the base is at {after}{cause}"
-    if earlier is None and found.chart.find(found.genesis.chart_hash) is None:
-        return f"the genesis names chart {found.genesis.chart_hash}, which this build lacks"
+    if earlier is None and subject.chart.find(subject.genesis.chart_hash) is None:
+        return f"the genesis names chart {subject.genesis.chart_hash}, which this build lacks"
     return None

@@ -15,8 +15,8 @@ from cluster.network.outbound import Unreachable
 from cluster.network.peer_calls import PeerCall, Peers
 from cluster.node.greetings import Greetings
 from cluster.raft.driver import Raft
-from cluster.raft.install import Installer
-from cluster.raft.journal import Entry
+from cluster.raft.install import SnapshotInstaller
+from cluster.raft.journal import RaftEntry
 from cluster.runtime.clock import Clock, within
 from swoosh.machine import Machine
 from swoosh.state import Members
@@ -31,7 +31,7 @@ IDLE_SECONDS = 60.0
 class FetchedEntries(msgspec.Struct, frozen=True):
     """The log entries from the requested index on, and the first index that the sender's log still has."""
 
-    entries: list[Entry]
+    entries: list[RaftEntry]
     first_index: int
 
 
@@ -43,7 +43,13 @@ class CatchUp:
     """Fetches committed log entries from other nodes outside of Raft, and serves such requests from other nodes."""
 
     def __init__(
-        self, raft: Raft, machine: Machine, greetings: Greetings, installer: Installer, peers: Peers, clock: Clock
+        self,
+        raft: Raft,
+        machine: Machine,
+        greetings: Greetings,
+        installer: SnapshotInstaller,
+        peers: Peers,
+        clock: Clock,
     ) -> None:
         self._raft, self._machine, self._greetings, self._installer = raft, machine, greetings, installer
         self._peers, self._clock = peers, clock
@@ -57,7 +63,7 @@ class CatchUp:
         members, raft = self._members, self._raft
         last = (members.retired or {}).get(peer, raft.applied_index)
         next_seal = next((seal for seal in members.seals or () if seal > applied), last)
-        return FetchedEntries(raft.committed(applied, min(last, next_seal)), raft.first_index)
+        return FetchedEntries(raft.read_committed(applied, min(last, next_seal)), raft.first_index)
 
     async def run(self) -> None:
         """Fetch entries whenever there is a node to fetch them from, until cancelled."""
@@ -93,7 +99,7 @@ class CatchUp:
             if applied != raft.applied_index or peer not in self._list_sources():
                 return True  # this node has moved on meanwhile
             if len(fetched.entries) > 1:
-                raft.take_committed(fetched.entries)
+                raft.apply_fetched(fetched.entries)
                 return any(greetings[each].applied > raft.applied_index for each in self._list_sources())
             if fetched.entries:  # the peer is not ahead of this node
                 break

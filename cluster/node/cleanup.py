@@ -24,16 +24,16 @@ from functools import partial
 import msgspec
 import structlog
 
-from cluster.integrity.scrubber import Scrubber
+from cluster.integrity.scrubber import StoreScrubber
 from cluster.proposals.queue import ProposalQueue
 from cluster.raft.driver import Raft, Role
-from cluster.raft.install import Installer
+from cluster.raft.install import SnapshotInstaller
 from cluster.runtime import exits
 from cluster.runtime.clock import Bell, Clock
 from cluster.storage import layout
 from cluster.storage.kv import Family
 from cluster.storage.purge import Purger
-from cluster.storage.snapshots import Snapshots
+from cluster.storage.snapshots import SnapshotTaker
 from cluster.storage.store import Store
 from swoosh.entry import MarkItem
 from swoosh.machine import Applied, Machine
@@ -98,14 +98,14 @@ class Cleanup:
         *,
         raft: Raft,
         proposals: ProposalQueue,
-        snapshots: Snapshots,
-        installer: Installer,
-        scrubber: Scrubber,
+        snapshots: SnapshotTaker,
+        installer: SnapshotInstaller,
+        scrubber: StoreScrubber,
     ) -> None:
         self._machine, self._store, self._purger, self._clock = machine, store, purger, clock
         self._raft, self._proposals, self._snapshots = raft, proposals, snapshots
         self._installer, self._scrubber = installer, scrubber
-        self._cleaned, self._stage = purger.cleaned(), CleanupStage.WAITING
+        self._cleaned, self._stage = purger.read_cleaned_index(), CleanupStage.WAITING
         self._error: str | None = None
         self._erased = Bell()
         self._is_adding_entry = False
@@ -136,7 +136,7 @@ class Cleanup:
 
         Call this after cancelling ``run`` and before closing the store.
         """
-        await self._purger.settle()
+        await self._purger.wait_until_idle()
 
     async def _clean_up(self, erased_at: int) -> None:
         began = self._clock.monotonic()
@@ -147,7 +147,7 @@ class Cleanup:
             await self._clock.sleep(POLL_SECONDS)
 
         self._enter_stage(CleanupStage.SNAPSHOT)
-        async with self._snapshots.replaced(self._machine):
+        async with self._snapshots.replace_all(self._machine):
             await self._purger.remove_history(erased_at)
 
         self._enter_stage(CleanupStage.LOG)
@@ -192,7 +192,9 @@ class Cleanup:
         if raft.first_index < first:
             await self._wait_until(may_cut)
             raft.cut_before(first)
-        await self._wait_until(lambda: next(self._store.kv.iterate(Family.LOG, end=layout.number(first)), None) is None)
+        await self._wait_until(
+            lambda: next(self._store.kv.iterate(Family.LOG, end=layout.encode_number(first)), None) is None
+        )
 
     async def _find_erased_projects(self) -> list[str]:
         """Return the projects that were erased since the last cleanup."""
@@ -206,10 +208,10 @@ class Cleanup:
 
     async def _delete_files(self, erased_at: int) -> None:
         if await self._purger.has_obsolete_files():
-            self._scrubber.start_over()
+            self._scrubber.restart_pass()
         while await self._purger.has_obsolete_files():
             await self._clock.sleep(POLL_SECONDS)
-        async with self._snapshots.replaced(self._machine):
+        async with self._snapshots.replace_all(self._machine):
             oldest_clean = self._machine.position.index
         exits.failpoint("cleanup.replaced")
         await self._installer.discard_partial()

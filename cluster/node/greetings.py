@@ -18,7 +18,7 @@ from cluster.network.outbound import Unreachable
 from cluster.network.peer_calls import Misunderstood, PeerCall, Peers
 from cluster.node.address_book import AddressBook
 from cluster.raft.driver import Raft
-from cluster.raft.install import Installer
+from cluster.raft.install import SnapshotInstaller
 from cluster.runtime.clock import Bell, Clock, within
 from swoosh.machine import Machine
 from swoosh.state import Members
@@ -88,7 +88,7 @@ class Greetings:
         self,
         raft: Raft,
         machine: Machine,
-        installer: Installer,
+        installer: SnapshotInstaller,
         addresses: AddressBook,
         peers: Peers,
         clock: Clock,
@@ -134,7 +134,7 @@ class Greetings:
 
     def _greet_if_needed(self) -> None:
         now, members = self._clock.monotonic(), self._members
-        if self._raft.hears_leader():
+        if self._raft.has_recent_leader():
             self._leader_heard_at = now
         is_lost = not self._raft.is_voter or now - self._leader_heard_at >= LEADERLESS_SECONDS
         if (members.change or is_lost) and self._raft.me not in (members.retired or {}):
@@ -183,7 +183,7 @@ class Greetings:
         self.received[peer] = greeting
         self._is_dismissed |= greeting.dismisses
         if greeting.installing is not None:
-            self._raft.retention.lease(peer, greeting.installing)
+            self._raft.retention.grant_lease(peer, greeting.installing)
         self.bell.ring()
 
     def _build_greeting(self, receiver: str) -> Greeting:

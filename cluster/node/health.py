@@ -13,7 +13,7 @@ from cluster.node.health_log import HealthLog
 from cluster.node.peer_checks import PeerChecks
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.raft.driver import NoQuorum, NotLeader, Raft
-from cluster.raft.install import Installer
+from cluster.raft.install import SnapshotInstaller
 from cluster.runtime.clock import Clock
 
 CHECK_SECONDS = 0.5
@@ -39,7 +39,7 @@ class Health:
         self,
         raft: Raft,
         disk: DiskMonitor,
-        installer: Installer,
+        installer: SnapshotInstaller,
         checks: PeerChecks,
         clock: Clock,
         *,
@@ -138,12 +138,12 @@ class Health:
 
     def _seconds_without_majority(self) -> float:
         """Return the seconds since this node last had contact with a majority."""
-        self._majority_at = max(self._majority_at, self._raft.majority_at())
+        self._majority_at = max(self._majority_at, self._raft.last_majority_contact())
         return self._uptime() - self._majority_at
 
     def _seconds_without_leader(self) -> float:
         """Return the seconds since this node was last the leader or heard from one."""
-        if self._raft.hears_leader():
+        if self._raft.has_recent_leader():
             self._leader_at = self._uptime()
         return self._uptime() - self._leader_at
 

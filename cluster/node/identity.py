@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.proposals import chart_support
-from cluster.raft.driver import Identity
+from cluster.raft.driver import ClusterIdentity
 from cluster.storage.store import Store
 from swoosh import genesis as genesis_document
 from swoosh.chart import Chart
@@ -30,14 +30,14 @@ def _read_cluster_regions(store: Store) -> ClusterRegions:
     return as_cluster(cluster.regions)
 
 
-def build_identity(genesis: Genesis, chart: Chart, store: Store) -> Identity:
+def build_identity(genesis: Genesis, chart: Chart, store: Store) -> ClusterIdentity:
     """Build the identity that a node presents to its peers: what all members must share, and its statecharts.
 
     Raise Corrupt if the store does not hold ``@cluster``.
     """
     cluster = _read_cluster_regions(store)
     members = cluster.members
-    return Identity(
+    return ClusterIdentity(
         cluster_id=genesis_document.cluster_id(genesis),
         genesis_hash=genesis_document.genesis_hash(genesis),
         config_epoch=members.config_epoch,

@@ -16,11 +16,20 @@ from typing import Any
 import msgspec
 import structlog
 
-from cluster.integrity.earlier_state import TOO_OLD, Answer, Continued, Earlier, Key, NotKept, Question, Step
+from cluster.integrity.earlier_state import (
+    TOO_OLD,
+    AncestorCluster,
+    LedgerKey,
+    PastStateQuery,
+    PastStateResult,
+    ReconstructedState,
+    ReplayedStep,
+    StateNotKept,
+)
 from cluster.raft.driver import Raft
 from cluster.runtime.children import ChildProcess, ProcessGroup, Stream, python_command
 from cluster.runtime.clock import Clock, done_by
-from cluster.storage.history import LENGTH_BYTES, History, Mark, frame_of
+from cluster.storage.history import LENGTH_BYTES, History, LogMark, encode_frame
 from cluster.storage.store import Store
 from swoosh import idempotency, limits, state, wal
 from swoosh.genesis import Genesis, Origin, cluster_id, lineage
@@ -43,7 +52,7 @@ class PastState(msgspec.Struct, frozen=True):
 
     index: int
     project: Project | None
-    steps: list[Step]
+    steps: list[ReplayedStep]
 
 
 class PastStateReader:
@@ -56,21 +65,21 @@ class PastStateReader:
 
     def oldest_index(self, project: str) -> int | None:
         """Return the log index of a project's oldest state that can be shown, or None if there is none yet."""
-        removed = self._store.removed(project)
+        removed = self._store.removed_records(project)
         lower_bound = max(self._store.erased_at, removed.index if removed else 0)
         return next((max(part.begin.index, lower_bound) for part in self.history.parts()), None)
 
     async def read_past_state(
-        self, project: str, upto: Mark, deadline: float, *, since: Mark | None = None, steps_max: int = 0
-    ) -> PastState | NotKept | Unavailable:
+        self, project: str, upto: LogMark, deadline: float, *, since: LogMark | None = None, steps_max: int = 0
+    ) -> PastState | StateNotKept | Unavailable:
         """Reconstruct a project's state at the position ``upto``, by ``deadline`` (monotonic seconds).
 
         With ``since``, also return up to ``steps_max`` of the steps that led from there to that state.
         """
         if (since or upto).index < self._store.erased_at:
-            return NotKept(self._erasure_reason)
+            return StateNotKept(self._erasure_reason)
         directory = str(self.history.directory.absolute())
-        question = Question(directory, self._cluster_id, project, upto, since, steps_max, self._earlier)
+        question = PastStateQuery(directory, self._cluster_id, project, upto, since, steps_max, self._earlier)
         work = asyncio.ensure_future(self._compute_and_verify(question))
         try:
             if await done_by(self._clock, deadline, work):
@@ -79,22 +88,22 @@ class PastStateReader:
             work.cancel()
         return not_admitted(Code.OVERLOADED, "the earlier state could not be computed in time")
 
-    async def _compute_and_verify(self, question: Question) -> PastState | NotKept:
+    async def _compute_and_verify(self, question: PastStateQuery) -> PastState | StateNotKept:
         async with self._semaphore:
             answer = await self._run_child_process(question)
-        if answer == NotKept(TOO_OLD) and self._store.erased_at:
-            return NotKept(f"{TOO_OLD}; {self._erasure_reason}")
-        if isinstance(answer, NotKept):
+        if answer == StateNotKept(TOO_OLD) and self._store.erased_at:
+            return StateNotKept(f"{TOO_OLD}; {self._erasure_reason}")
+        if isinstance(answer, StateNotKept):
             return answer
         project = await self._assemble_project(question.project, answer.rows) if answer.rows else None
         if project is not None and (refusal := self._refuse_if_removed(project, answer)):
             return refusal
         if project is not None and project.seq and not self._matches_records(project):
             _log.error("an earlier state contradicts the records", project=project.id, seq=project.seq, at=answer.at)
-            return NotKept("replaying this node's log does not give the recorded state; ask another node")
+            return StateNotKept("replaying this node's log does not give the recorded state; ask another node")
         return PastState(answer.at.index, project, answer.steps)
 
-    async def _run_child_process(self, question: Question) -> Answer:
+    async def _run_child_process(self, question: PastStateQuery) -> PastStateResult:
         """Start a child process, and have it compute the requested state."""
         child = ChildProcess(
             python_command("cluster.integrity.earlier_state"),
@@ -107,30 +116,34 @@ class PastStateReader:
             try:
                 process = await stack.enter_async_context(child.running())
             except OSError as error:
-                return NotKept(f"the process that computes the earlier state cannot be started: {error}")
+                return StateNotKept(f"the process that computes the earlier state cannot be started: {error}")
             try:
                 return await self._exchange_with_child(process, question)
             except (asyncio.IncompleteReadError, ConnectionError):
-                return NotKept("the process that computes the earlier state failed; the output of this node says why")
+                return StateNotKept(
+                    "the process that computes the earlier state failed; the output of this node says why"
+                )
 
-    async def _exchange_with_child(self, process: Process, question: Question) -> Answer:
+    async def _exchange_with_child(self, process: Process, question: PastStateQuery) -> PastStateResult:
         assert process.stdin is not None and process.stdout is not None
-        process.stdin.write(frame_of(question))
+        process.stdin.write(encode_frame(question))
         parts = self.history.parts()
         index = parts[-1].end.index + 1 if parts else LATEST
-        while index <= min(question.upto.index, self._raft.applied_index) and (entries := self._raft.logged(index)):
-            process.stdin.write(frame_of(entries))
+        while index <= min(question.upto.index, self._raft.applied_index) and (
+            entries := self._raft.read_payloads(index)
+        ):
+            process.stdin.write(encode_frame(entries))
             await process.stdin.drain()
             index = entries[-1][0] + 1
-        process.stdin.write(frame_of([]))
-        response = await _read_frame(process.stdout, list[Key] | Answer)
+        process.stdin.write(encode_frame([]))
+        response = await _read_frame(process.stdout, list[LedgerKey] | PastStateResult)
         if not isinstance(response, list):
             return response  # type: ignore[no-any-return]
-        process.stdin.write(frame_of(await self._read_ledger_entries(response)))
-        answer: Answer = await _read_frame(process.stdout, Answer)
+        process.stdin.write(encode_frame(await self._read_ledger_entries(response)))
+        answer: PastStateResult = await _read_frame(process.stdout, PastStateResult)
         return answer
 
-    async def _read_ledger_entries(self, keys: list[Key]) -> list[tuple[str, str, bytes]]:
+    async def _read_ledger_entries(self, keys: list[LedgerKey]) -> list[tuple[str, str, bytes]]:
         """Read the stored outcomes for these idempotency keys. Keys without an outcome are left out."""
         entries = []
         for number, (project, key) in enumerate(keys):
@@ -155,19 +168,19 @@ class PastStateReader:
     def _erasure_reason(self) -> str:
         return f"entry {self._store.erased_at} has erased a project, and with it all earlier states"
 
-    def _refuse_if_removed(self, project: Project, answer: Earlier) -> NotKept | None:
+    def _refuse_if_removed(self, project: Project, answer: ReconstructedState) -> StateNotKept | None:
         """Return a refusal if the result shows data from before an erasure or from removed records, and else None."""
         erased_at, step = self._store.erased_at, next(iter(answer.steps), None)
         if answer.at.index < erased_at or (step and step.index <= erased_at):  # that step's changes show what it erased
-            return NotKept(self._erasure_reason)
-        removed = self._store.removed(project.id)
+            return StateNotKept(self._erasure_reason)
+        removed = self._store.removed_records(project.id)
         if removed and (project.seq < removed.seq or (step and step.seq <= removed.seq)):
-            return NotKept(f"records 1 to {removed.seq} of {project.id} were removed")
+            return StateNotKept(f"records 1 to {removed.seq} of {project.id} were removed")
         return None
 
     def _matches_records(self, project: Project) -> bool:
         """Return whether a reconstructed project has the hashes that the stored record with its number names."""
-        if (removed := self._store.removed(project.id)) and removed.seq == project.seq:
+        if (removed := self._store.removed_records(project.id)) and removed.seq == project.seq:
             return (removed.record_hash, removed.state_hash) == (project.wal_head, project.state_hash)
         record = self._store.record(project.id, project.seq)
         if record is None or wal.record_hash(record) != project.wal_head:
@@ -175,11 +188,11 @@ class PastStateReader:
         return wal.decode(record).state_post_hash == project.state_hash
 
 
-def _list_ancestor_clusters(genesis: Genesis) -> Iterator[Continued]:
+def _list_ancestor_clusters(genesis: Genesis) -> Iterator[AncestorCluster]:
     """Yield the clusters from which this one was restored, the latest first."""
     for each in lineage(genesis):
         if isinstance(each.origin, Origin):
-            yield Continued(cluster_id(each.origin.genesis), each.origin.index)
+            yield AncestorCluster(cluster_id(each.origin.genesis), each.origin.index)
 
 
 async def _read_frame(answers: asyncio.StreamReader, kind: Any) -> Any:

@@ -13,8 +13,8 @@ from functools import partial
 import structlog
 
 from cluster.config import MIB, Config, Misconfigured
-from cluster.integrity.checkpoints import Checkpoints, refuse_diverged
-from cluster.integrity.scrubber import Scrubber
+from cluster.integrity.checkpoints import Checkpointer, exit_if_diverged
+from cluster.integrity.scrubber import StoreScrubber
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import Outbound, OutboundRules
 from cluster.network.peer_calls import Peers
@@ -54,7 +54,7 @@ from cluster.proposals.turns import TurnScheduler
 from cluster.providers.hmmm_votes import VoteCollector
 from cluster.providers.provider import Leadership, NodeSigner, Provider
 from cluster.raft.driver import Raft, Role
-from cluster.raft.install import Installer
+from cluster.raft.install import SnapshotInstaller
 from cluster.raft.journal import Journal
 from cluster.raft.wire import Hello
 from cluster.runtime import exits
@@ -62,10 +62,10 @@ from cluster.runtime.clock import Clock, Handle
 from cluster.runtime.file_watch import FileWatch
 from cluster.security.node_key import NodeKey
 from cluster.shhh.scanner import Scanner
-from cluster.storage.snapshot_install import Place
-from cluster.storage.snapshot_server import Donor
-from cluster.storage.snapshot_turns import Turns as SnapshotTurns
-from cluster.storage.snapshots import Snapshots
+from cluster.storage.snapshot_install import SnapshotInbox
+from cluster.storage.snapshot_server import SnapshotDonor
+from cluster.storage.snapshot_turns import SnapshotSchedule as SnapshotTurns
+from cluster.storage.snapshots import SnapshotTaker
 from cluster.storage.store import Store
 from swoosh import genesis as genesis_document
 from swoosh import restore
@@ -82,9 +82,13 @@ MakeProviders = Callable[[OutboundRules, Store], Iterable[Provider]]
 _log = structlog.get_logger(__name__)
 
 
-def create_installer(config: Config, others: Sequence[str], place: Place, peers: Peers, clock: Clock) -> Installer:
+def create_installer(
+    config: Config, others: Sequence[str], place: SnapshotInbox, peers: Peers, clock: Clock
+) -> SnapshotInstaller:
     """Create the installer that downloads snapshots from the other nodes."""
-    return Installer(others, place, peers, clock, bytes_per_second=round(config.file.install.mib_per_second * MIB))
+    return SnapshotInstaller(
+        others, place, peers, clock, bytes_per_second=round(config.file.install.mib_per_second * MIB)
+    )
 
 
 class Node:
@@ -117,7 +121,7 @@ class Node:
         self._check_timer: Handle | None = None
 
         store = self.store = Store(parts.kv)
-        refuse_diverged(store)
+        exit_if_diverged(store)
         self.insecure, self.first_index = genesis.insecure, restore.first_index(genesis)
         machine = self.machine = Machine(chart, genesis_document.cluster_id(genesis), store)
         earlier = genesis_document.earlier_ids(genesis)
@@ -137,14 +141,14 @@ class Node:
         self.peer_checks = PeerChecks(config, parts.peers, clock, parts.entropy, self.spawn)
         self._forwarder = Forwarder(self.peer_checks, clock)
         self.raft = self._create_raft(genesis, chart, quota, pace)
-        self.checkpoints = Checkpoints(
+        self.checkpoints = Checkpointer(
             *(self.raft, machine, store, self._proposals, clock),
             every=pace.checkpoint_entries,
-            patience=2 * config.timing.election_max,
+            handover_timeout=2 * config.timing.election_max,
         )
-        self.donor = Donor(config.node_id, parts.shelf, clock)
+        self.donor = SnapshotDonor(config.node_id, parts.shelf, clock)
         self.snapshots = self._create_snapshots(chart, pace)
-        self.scrubber = Scrubber(machine, store, chart, genesis, clock, config.file.scrub_seconds)
+        self.scrubber = StoreScrubber(machine, store, chart, genesis, clock, config.file.scrub_seconds)
         self.cleanup = self._create_cleanup()
         self.look_back = None
         if parts.history is not None:
@@ -156,7 +160,7 @@ class Node:
             stall_timeout=config.timing.election_min,
         )
         self.disk_space = DiskSpace(clock, min_free_bytes=config.file.disk.free_min_mib * MIB)
-        self.refusals = RefusalLog(store.reject, clock, lambda: self.raft.stalled_s is None)
+        self.refusals = RefusalLog(store.record_refusal, clock, lambda: self.raft.stalled_s is None)
         self._create_member_change_parts()
         self.health = self._create_health(gate)
         self.reader = ReadBarrier(self.raft, self.checkpoints, self.disk)
@@ -196,8 +200,8 @@ class Node:
             may_lead=lambda hello: chart_support.supports_chart(hello, machine.registry.cluster.chart.chart_hash),
         )
 
-    def _create_snapshots(self, chart: Chart, pace: NodeIntervals) -> Snapshots:
-        return Snapshots(
+    def _create_snapshots(self, chart: Chart, pace: NodeIntervals) -> SnapshotTaker:
+        return SnapshotTaker(
             self.store,
             self._parts.shelf,
             chart,
@@ -207,9 +211,9 @@ class Node:
             first_after=pace.first_snapshot_seconds,
             apart=pace.snapshots_apart_seconds,
             check=self._parts.check_snapshot,
-            on_contradiction=self.checkpoints.doubt,
+            on_contradiction=self.checkpoints.compare_and_stop,
             is_lent=self.donor.is_lent,
-            recall=self.donor.recall,
+            recall=self.donor.cancel_loan,
             may_write=lambda: self.raft.stalled_s is None,
         )
 
@@ -243,7 +247,7 @@ class Node:
         health = Health(self.raft, self.disk, self.installer, self.peer_checks, self.clock, election_max=election_max)
         health.is_removed = lambda: self.greetings.is_removed
         health.warnings += [
-            lambda: self.raft.clock_trouble or gate.trouble(),  # a wrong clock lets every license look expired
+            lambda: self.raft.clock_problem or gate.trouble(),  # a wrong clock lets every license look expired
             lambda: None if self.certificate is None else self.certificate.trouble(),
             lambda: (
                 find_key_problem(self._key.principal, self.machine.registry, self.config) if health.caught_up else None
@@ -273,7 +277,7 @@ class Node:
         """Build the parts that react to applied entries and to changes of leader."""
         raft, config, clock = self.raft, self.config, self.clock
         self._unfit = LeaderFitness(config.node_id, self.disk, gate, lambda: self.providers, self.peer_checks, clock)
-        self._work = LeaderWork(clock, self.spawn, raft.waiting, boots_default=not self.insecure)
+        self._work = LeaderWork(clock, self.spawn, raft.rejoining_stores, boots_default=not self.insecure)
         self._automatic_votes = AutomaticVotes(self.signer, self.submitter.tally_votes)
         self.on_leader: list[Callable[[], None]] = []
         """These are called when this node's role, its term or its known leader has changed."""
@@ -396,7 +400,7 @@ class Node:
         if self._check_timer is not None:
             self._check_timer.cancel()
         self._background.cancel()
-        await self.snapshots.settle()
+        await self.snapshots.wait_until_idle()
         await self.cleanup.wait_until_idle()
         await self.raft.stop()
         self._forwarder.stop()
@@ -406,7 +410,7 @@ class Node:
         long."""
         while True:
             await self.clock.sleep(COMPACT_SECONDS)
-            if self.raft.retention.is_full():
+            if self.raft.retention.needs_snapshot():
                 self.snapshots.request()
             self.raft.compact(self.snapshots.verified)
 
@@ -471,7 +475,7 @@ class Node:
         self.installer.others = self.addresses.others
         names = sorted({me, *members.nodes})
         self.snapshots.turns = self.snapshots.turns._replace(place=names.index(me), members=len(names))
-        self.raft.accept({node: member.incarnation for node, member in members.nodes.items()})
+        self.raft.set_accepted_stores({node: member.incarnation for node, member in members.nodes.items()})
         if self.greetings.is_removed:
             self.submitter.stop_waiting_for_leader()
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from cluster.network.outbound import Send
 from cluster.network.peer_calls import Peers
 from cluster.node.address_book import AddressBook
-from cluster.raft.driver import Links
+from cluster.raft.driver import RaftTransport
 from cluster.raft.journal import MEMORY_ENTRIES
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
@@ -24,9 +24,9 @@ from cluster.storage.disk_usage import DiskUsage
 from cluster.storage.history import History
 from cluster.storage.kv import KeyValue
 from cluster.storage.purge import Purger
-from cluster.storage.snapshot_install import Place
+from cluster.storage.snapshot_install import SnapshotInbox
 from cluster.storage.snapshot_turns import SECTION_ENTRIES
-from cluster.storage.snapshots import FIRST_AFTER_SECONDS, MIN_INTERVAL_SECONDS, Check, Shelf
+from cluster.storage.snapshots import FIRST_AFTER_SECONDS, MIN_INTERVAL_SECONDS, SnapshotCheck, SnapshotStorage
 from cluster.storage.sync_marker import Witness
 from cluster.storage.syncer import Syncer
 from swoosh import limits
@@ -37,7 +37,7 @@ class NodeDependencies:
     """Everything that a node needs from outside. The caller opens these, and closes them after the node has stopped.
 
     Attributes:
-        kv: the store of this node, with any installed snapshot already in place (``install.finish``).
+        kv: the store of this node, with any installed snapshot already in place (``install.finish_install``).
         witness: remembers how far the store had synced.
         syncer: runs the writes of the log.
         shelf: keeps this node's snapshots.
@@ -62,15 +62,15 @@ class NodeDependencies:
     kv: KeyValue
     witness: Witness
     syncer: Syncer
-    shelf: Shelf
-    place: Place
+    shelf: SnapshotStorage
+    place: SnapshotInbox
     purger: Purger
-    transport: Links
+    transport: RaftTransport
     peers: Peers
     send: Send
     free_bytes: Callable[[], int]
     measure_disk: Callable[[], Awaitable[DiskUsage]] | None = None
-    check_snapshot: Check | None = None
+    check_snapshot: SnapshotCheck | None = None
     history: History | None = None
     certificate: Renewal | None = None
     caller_certificate: CallerCertificate | None = None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.integrity.checkpoints import Checkpoints
+from cluster.integrity.checkpoints import Checkpointer
 from cluster.node.wait_limit import TooManyWaiting, WaitLimit
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.raft.driver import NoQuorum, NotLeader, Raft
@@ -17,7 +17,7 @@ deadline."""
 class ReadBarrier:
     """Delays reads until this node's state is recent enough. The caller then reads from the machine or the store."""
 
-    def __init__(self, raft: Raft, checkpoints: Checkpoints, disk: DiskMonitor) -> None:
+    def __init__(self, raft: Raft, checkpoints: Checkpointer, disk: DiskMonitor) -> None:
         self._raft, self._checkpoints, self._disk = raft, checkpoints, disk
         self._reads = WaitLimit(READS_WAITING_MAX, "linearizable reads")
         self._index_waits = WaitLimit(INDEX_WAITERS_MAX, "readers with min_index")

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from functools import partial
 from itertools import islice
 
-from cluster.integrity.checkpoints import Checkpoints
+from cluster.integrity.checkpoints import Checkpointer
 from cluster.node.forwarder import Forwarder
 from cluster.node.health import Health
 from cluster.node.reader import ReadBarrier
@@ -52,7 +52,7 @@ class Submitter:
         refusals: RefusalLog,
         reader: ReadBarrier,
         health: Health,
-        checkpoints: Checkpoints,
+        checkpoints: Checkpointer,
         disk: DiskMonitor,
         clock: Clock,
         forward_wait: float,

@@ -38,7 +38,7 @@ from cluster.proposals.chart_support import Objection, apply_objection
 from cluster.proposals.project_quota import ProjectQuota
 from cluster.proposals.ranks import FairRanks, caller_of
 from cluster.proposals.wait_estimate import WaitEstimate
-from cluster.raft.driver import Fate, NoQuorum, NotLeader, Raft
+from cluster.raft.driver import CommitResult, NoQuorum, NotLeader, Raft
 from cluster.runtime.clock import Clock, Handle
 from cluster.runtime.eager import EagerFuture
 from swoosh import entry as log_entry
@@ -160,7 +160,7 @@ class ProposalQueue:
         self._unread_requests = 0
         self._wait_estimate = WaitEstimate(clock, SECONDS_EACH)
         self._clocks_good_at = float("-inf")
-        self._appended: tuple[int, int, Callable[[Fate, object], None]] = (0, 0, lambda fate, applied: None)
+        self._appended: tuple[int, int, Callable[[CommitResult, object], None]] = (0, 0, lambda fate, applied: None)
         """The index and term of the newest entry that was made here, and the function that answers its callers."""
         self._notes: deque[tuple[Note, Callable[[bool], None]]] = deque()
 
@@ -187,7 +187,7 @@ class ProposalQueue:
         """
         now = self._clock.monotonic()
         if now - self._clocks_good_at >= CLOCKS_SECONDS:
-            problem = self._raft.clock_trouble
+            problem = self._raft.clock_problem
             if problem is None:
                 self._clocks_good_at = now
             else:
@@ -211,14 +211,14 @@ class ProposalQueue:
             if self._push(ticket) < self._ranks.current_round and is_long:
                 self._overtaken_at = now
         if not self._should_wait_for_more():
-            self._raft.kick()
+            self._raft.request_tick()
         return None
 
     def set_unread_requests(self, requests: int) -> None:
         """Record how many requests have reached this node, are still unread, and will probably bring items."""
         self._unread_requests = requests
         if self._queue and not self._should_wait_for_more():
-            self._raft.kick()
+            self._raft.request_tick()
 
     def check_overload(self, caller: str) -> Unavailable | None:
         """Return a refusal if another item of this caller would wait too long, and otherwise None.
@@ -266,7 +266,7 @@ class ProposalQueue:
         ``done`` is called with True if this leader knows that the note was committed, and otherwise with False.
         """
         self._notes.append((note, done))
-        self._raft.kick()
+        self._raft.request_tick()
 
     def drop_notes(self) -> None:
         """Drop all queued notes, because this node is not the leader and may not write them to the log."""
@@ -306,7 +306,7 @@ class ProposalQueue:
         """Return whether any items or notes wait for the next log entry."""
         return bool(self._queue or self._notes)
 
-    def next_entry(self, term: int, stamp_us: int) -> tuple[bytes, Callable[[Fate, object], None]] | None:
+    def next_entry(self, term: int, stamp_us: int) -> tuple[bytes, Callable[[CommitResult, object], None]] | None:
         """Build the next log entry from the queue, and return it with the callback for its result.
 
         Return None if nothing that waits may enter the log, or if more items are about to arrive.
@@ -325,7 +325,7 @@ class ProposalQueue:
             if verdicts:
                 self._spawn(self._confirm_and_answer(verdicts, place))
             if self._queue:
-                self._raft.kick()
+                self._raft.request_tick()
             return None
         items = (*(note for note, _ in notes), *(ticket.item for ticket in included))
         data = log_entry.encode(LogEntry(layer.chart_hash, self._raft.me, term, stamp_us, items))
@@ -334,9 +334,9 @@ class ProposalQueue:
         settle = partial(_answer_entry, included, verdicts)
         self._appended = (place.index, place.term, settle)
 
-        def done(fate: Fate, applied: object) -> None:
+        def done(fate: CommitResult, applied: object) -> None:
             for _, committed in notes:
-                committed(fate is Fate.COMMITTED)
+                committed(fate is CommitResult.COMMITTED)
             settle(fate, applied)
 
         return data, done
@@ -364,7 +364,7 @@ class ProposalQueue:
         """
         index, term, settle = self._appended
         if (index, term) == (applied.position.index, applied.position.term):
-            settle(Fate.COMMITTED, applied)
+            settle(CommitResult.COMMITTED, applied)
 
     def _judge_waiting_items(
         self, layer: Layer, place: Place, weight: int
@@ -440,7 +440,7 @@ class ProposalQueue:
         deadline = max(ticket.deadline for ticket, _ in verdicts)
         confirmed = False
         try:
-            await self._raft.reads.confirm(deadline)
+            await self._raft.reads.confirm_leadership(deadline)
             await self._raft.reads.wait_applied(place.index - 1, deadline)
             confirmed = self._raft.term == place.term
         except (NotLeader, NoQuorum):
@@ -450,13 +450,13 @@ class ProposalQueue:
 
 
 def _answer_entry(
-    included: list[QueueTicket], verdicts: list[UnconfirmedOutcomes], fate: Fate, applied: object
+    included: list[QueueTicket], verdicts: list[UnconfirmedOutcomes], fate: CommitResult, applied: object
 ) -> None:
     """Answer all items that were judged for a log entry, once it is known whether the entry was committed.
 
     The items in the entry share its result. Its commit also confirms the outcomes of the other items.
     """
-    if fate is Fate.COMMITTED and isinstance(applied, Applied):
+    if fate is CommitResult.COMMITTED and isinstance(applied, Applied):
         outcomes = iter(applied.outcomes)
         for ticket in included:
             ticket.set_answers([next(outcomes) for _ in range(ticket.size)])
@@ -464,9 +464,9 @@ def _answer_entry(
         lost = not_admitted(Code.NO_LEADER, "leadership was lost and the entry was discarded")
         for ticket in included:
             ticket.answer_all_with(
-                lost if fate is Fate.REFUSED else unknown("leadership was lost while it was on its way")
+                lost if fate is CommitResult.REFUSED else unknown("leadership was lost while it was on its way")
             )
-    _send_outcomes(verdicts, fate is Fate.COMMITTED)
+    _send_outcomes(verdicts, fate is CommitResult.COMMITTED)
 
 
 def _resolve_future(future: EagerFuture[Sequence[Answer]], answers: Sequence[Answer]) -> None:

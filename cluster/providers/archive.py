@@ -11,7 +11,7 @@ from cluster.providers.provider import Leadership
 from cluster.providers.system import ProviderContext, SystemSettings
 from cluster.runtime.clock import Clock
 from cluster.runtime.section import NamedFile
-from cluster.storage.archive import File, Folder
+from cluster.storage.archive import ArchiveFile, ArchiveFolder
 
 PROBE_SECONDS = 30.0
 HANGING_SECONDS = 30.0
@@ -27,7 +27,7 @@ class Archiver:
 
     name = "archive"
 
-    def __init__(self, path: str, folder: Folder, cluster_id: str) -> None:
+    def __init__(self, path: str, folder: ArchiveFolder, cluster_id: str) -> None:
         self._path, self._folder, self._cluster_id = path, folder, cluster_id
         self.problem: str | None = None
         self._has_failed_to_write = False
@@ -43,7 +43,7 @@ class Archiver:
                 await self._try_operation(self._folder.prepare(self._cluster_id), leadership.clock)
             await leadership.clock.sleep(PROBE_SECONDS)
 
-    async def write(self, file: File, clock: Clock) -> bool:
+    async def write(self, file: ArchiveFile, clock: Clock) -> bool:
         """Write a file to the archive. Return whether it is on disk; if not, ``problem`` says why."""
         is_written = await self._try_operation(self._folder.write(self._cluster_id, file), clock)
         self._has_failed_to_write = not is_written

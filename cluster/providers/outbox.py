@@ -267,14 +267,14 @@ class Outbox:
             backlog.waiting += 1
         for removal in applied.removals:
             if removal.upto > max(
-                self._store.delivered(self.name, removal.project), self._uncommitted.get(removal.project, 0)
+                self._store.delivered_seq(self.name, removal.project), self._uncommitted.get(removal.project, 0)
             ):
                 self._update_backlog(removal.project)  # by an erasure, or by a leader that had no such sink
         if self._leadership is not None and self._pause.until <= self._leadership.clock.monotonic():
             self._bell.ring()
 
     def _last_delivered_seq(self, project: str) -> int:
-        committed = max(self._store.delivered(self.name, project), self._store.first_seq(project) - 1)
+        committed = max(self._store.delivered_seq(self.name, project), self._store.first_seq(project) - 1)
         return max(committed, self._uncommitted.get(project, 0))
 
     def first_undelivered_seq(self, project: str) -> int | None:
@@ -410,7 +410,7 @@ class Outbox:
             "trouble": self.problem,
             **self.gauges(now_us),
             "held": undelivered[:LISTED_MAX],
-            "passed_over": [each._asdict() for each in islice(self._store.passed_over(self.name), LISTED_MAX)],
+            "passed_over": [each._asdict() for each in islice(self._store.passed_over_records(self.name), LISTED_MAX)],
         }
 
     def retry(self) -> None:

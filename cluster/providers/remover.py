@@ -22,7 +22,7 @@ from cluster.providers.outbox import Outbox
 from cluster.providers.provider import Leadership, ProposalRetry
 from cluster.runtime import exits
 from cluster.storage import archive
-from cluster.storage.oldest_records import oldest
+from cluster.storage.oldest_records import iterate_oldest_steps
 from cluster.storage.store import Store
 from swoosh import limits, retention, state, wal
 from swoosh.entry import ProposalItem
@@ -187,7 +187,7 @@ class Remover:
         last = min(
             self._last_delivered_seq(project_id, first), archived if archived >= first else first + FILE_RECORDS - 1
         )
-        expired = takewhile(lambda each: each[1].stamp_ms <= before_ms, oldest(self._store, project_id))
+        expired = takewhile(lambda each: each[1].stamp_ms <= before_ms, iterate_oldest_steps(self._store, project_id))
         records = [
             each async for each in _iterate_with_pauses(leadership, islice(expired, last - first + 1), SLICE_RECORDS)
         ]
@@ -195,7 +195,7 @@ class Remover:
             return  # it was erased meanwhile, or an earlier step has arrived after all
         if policy.archive and archived < first:
             await self._write_archive_file(
-                leadership, archive.records_file(project_id, first, [step for step, _ in records])
+                leadership, archive.build_records_file(project_id, first, [step for step, _ in records])
             )
             self._archived[project_id] = first + len(records) - 1
         for start in range(0, len(records), STEP_RECORDS):
@@ -247,16 +247,21 @@ class Remover:
             tasks = expired[start : start + FILE_TASKS]
             if policy.archive:
                 lines = [
-                    archive.task_line(*each) async for each in _iterate_with_pauses(leadership, tasks, SLICE_RECORDS)
+                    archive.encode_task_line(*each)
+                    async for each in _iterate_with_pauses(leadership, tasks, SLICE_RECORDS)
                 ]
-                await self._write_archive_file(leadership, archive.tasks_file(project_id, project.seq, lines, kind))
+                await self._write_archive_file(
+                    leadership, archive.build_tasks_file(project_id, project.seq, lines, kind)
+                )
             for place in range(0, len(tasks), STEP_TASKS):
                 names = [name for name, _ in tasks[place : place + STEP_TASKS]]
                 inputs = {"tasks": names, "archived": policy.archive}
-                await _propose_removal(leadership, project, kind.removal, inputs, f"{project.seq}:{start + place}")
+                await _propose_removal(
+                    leadership, project, kind.removal_transition, inputs, f"{project.seq}:{start + place}"
+                )
                 self.counts["tasks_removed"] += len(names)
 
-    async def _write_archive_file(self, leadership: Leadership, file: archive.File) -> None:
+    async def _write_archive_file(self, leadership: Leadership, file: archive.ArchiveFile) -> None:
         assert self._archiver is not None
         if not await self._archiver.write(file, leadership.clock):
             await leadership.clock.sleep(RETRY_MS / 1000)  # or every project would be read for nothing

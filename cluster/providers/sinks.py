@@ -28,7 +28,7 @@ from cluster.providers.outbox import (
 from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
 from cluster.providers.templates import RecordTemplate
 from cluster.runtime.section import NamedFile, NotNegative, SealedFile
-from cluster.storage.append_file import Lines
+from cluster.storage.append_file import LineAppender
 
 IN_FLIGHT = 8
 """The number of requests at a time. Each is for another project, since a project's records are sent one after the
@@ -53,7 +53,7 @@ SINK_ERROR_STATUSES = frozenset(
 class JsonLinesSink:
     """A sink that appends one JSON object per line to a file on the leader."""
 
-    def __init__(self, location: str, lines: Lines, template: RecordTemplate) -> None:
+    def __init__(self, location: str, lines: LineAppender, template: RecordTemplate) -> None:
         self.location, self._lines, self._template = location, lines, template
 
     async def deliver(self, records: Sequence[OutgoingRecord]) -> DeliveryResult:

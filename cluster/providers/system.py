@@ -16,7 +16,7 @@ from cluster.providers.provider import Provider
 from cluster.runtime.exits import Redact
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import Section
-from cluster.storage.append_file import FileLines, Lines
+from cluster.storage.append_file import FileLines, LineAppender
 from cluster.storage.archive import DiskFolder, OpenFolder
 from cluster.storage.store import Store
 from swoosh.errors import Malformed
@@ -57,7 +57,7 @@ class ProviderContext(NamedTuple):
     redact: Redact
     license: Path = Path()
     authorities: str = ""
-    lines: Callable[[Path, int], Lines] = FileLines
+    lines: Callable[[Path, int], LineAppender] = FileLines
     folder: OpenFolder = DiskFolder
 
 

@@ -1,4 +1,4 @@
-"""Consensus: PySyncObj's election and commit rules, with our own journal, transport, message checks and driver.
+"""Implements Raft with PySyncObj's election and commit rules, and our own journal, transport, checks and driver.
 
 PySyncObj 0.3.17 provides the roles, the terms, the vote rule and the commit rule. As released, it acknowledges entries
 that it later forgets, so this package replaces everything around those rules:

@@ -1,4 +1,4 @@
-"""`Raft`, the node's interface to consensus. It ticks the core, passes proposals to it, and reports their fate.
+"""Provides `Raft`, the node's interface to consensus, which drives the core and reports the results of proposals.
 
 Everything runs on one event loop; only the journal's writer has a thread. A tick is short and always does this in
 order:
@@ -9,15 +9,16 @@ order:
 4. reads that were confirmed and applied are released;
 5. this node's own barrier syncs the new entries; only then may they count towards a commit.
 
-A tick runs after every read that delivered messages, after each `kick`, and on a timer. There are no ticks while the
-node is stalled, that is, while its barrier takes long (slow_disk.py). An exception inside a tick ends the process: the
-core may be half-way through a handler, and only a restart from disk is known to be consistent.
+A tick runs after every read that delivered messages, after each `request_tick`, and on a timer. There are no ticks
+while the node is stalled, that is, while its barrier (the sync of its journal) takes long (slow_disk.py). An exception
+inside a tick ends the process: the core may be half-way through a handler, and only a restart from disk is known to be
+consistent.
 
-Each set of members is a Raft group of its own. When a node has applied the seal that ends one, the driver builds the
-core and all that counts majorities anew (docs/decisions/0040-a-seal-ends-a-configuration.md). A node that is not among
-the members has no links and no ticks, and gets its entries through `take_committed`.
+Each set of members is a Raft group of its own. When a node has applied the seal, which is the entry that ends one, the
+driver builds the core and all that counts majorities anew (docs/decisions/0040-a-seal-ends-a-configuration.md). A node
+that is not among the members has no links and no ticks, and gets its entries through `apply_fetched`.
 
-The driver never retries a proposal and never guesses its fate: if it cannot know, it reports `Fate.UNKNOWN`.
+The driver never retries a proposal and never guesses its result: if it cannot know, it reports `CommitResult.UNKNOWN`.
 """
 
 from __future__ import annotations
@@ -32,36 +33,46 @@ import structlog
 from pysyncobj.config import FAIL_REASON
 from pysyncobj.transport import Transport
 
-from cluster.raft.interfaces import Done, Fate, Identity, Links, LogTime, Machine, PeerLink, PeerStatus, Queue
-from cluster.raft.journal import Entry, Journal
-from cluster.raft.message_filter import Guard, Refused
-from cluster.raft.reads import NoQuorum, NotLeader, Reads, Unavailable
+from cluster.raft.interfaces import (
+    ClusterIdentity,
+    CommitResult,
+    EntryQueue,
+    LogTime,
+    PeerLink,
+    PeerStatus,
+    ProposalCallback,
+    RaftTransport,
+    StateMachine,
+)
+from cluster.raft.journal import Journal, RaftEntry
+from cluster.raft.message_filter import InvalidPeerMessage, MessageFilter
+from cluster.raft.reads import LinearizableReads, NoQuorum, NotLeader, ReadUnavailable
 from cluster.raft.replica import Replica, Role, Timing, payload_of
-from cluster.raft.retention import KEEP, Keep, Retention
-from cluster.raft.skew import PROBE_SECONDS, PROBE_SECONDS_MAX, Skew
-from cluster.raft.slow_disk import Stall
-from cluster.raft.stamps import Stamps
-from cluster.raft.store_identities import DOCUMENT, Members
-from cluster.raft.transfer import Transfer
-from cluster.raft.wire import Hello, Message
+from cluster.raft.retention import DEFAULT_LOG_LIMITS, LogLimits, LogRetention
+from cluster.raft.skew import PROBE_SECONDS, PROBE_SECONDS_MAX, ClockSkew
+from cluster.raft.slow_disk import DiskStall
+from cluster.raft.stamps import EntryStamps
+from cluster.raft.store_identities import DOCUMENT, PeerStores
+from cluster.raft.transfer import LeadershipTransfer
+from cluster.raft.wire import Hello, RaftMessage
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, Handle
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import Entropy
 
 __all__ = [
-    "Fate",
-    "Identity",
-    "Keep",
-    "Links",
-    "Machine",
+    "ClusterIdentity",
+    "CommitResult",
+    "LogLimits",
     "NoQuorum",
     "NotLeader",
     "PeerStatus",
     "Raft",
+    "RaftTransport",
+    "ReadUnavailable",
     "Role",
+    "StateMachine",
     "Timing",
-    "Unavailable",
 ]
 
 REPLAY_ENTRIES = 64
@@ -75,20 +86,20 @@ WITHOUT_CORE = frozenset({"clock", "clock_ok"})
 
 _log = structlog.get_logger(__name__)
 
-_FATES = {
-    FAIL_REASON.SUCCESS: Fate.COMMITTED,
-    FAIL_REASON.QUEUE_FULL: Fate.REFUSED,
-    FAIL_REASON.MISSING_LEADER: Fate.REFUSED,
-    FAIL_REASON.NOT_LEADER: Fate.REFUSED,
-    FAIL_REASON.REQUEST_DENIED: Fate.REFUSED,
-    FAIL_REASON.DISCARDED: Fate.REFUSED,  # another term's entry was committed at its index
-    FAIL_REASON.LEADER_CHANGED: Fate.UNKNOWN,
-    FAIL_REASON.UNKNOWN_OUTCOME: Fate.UNKNOWN,
+_COMMIT_RESULTS = {
+    FAIL_REASON.SUCCESS: CommitResult.COMMITTED,
+    FAIL_REASON.QUEUE_FULL: CommitResult.REFUSED,
+    FAIL_REASON.MISSING_LEADER: CommitResult.REFUSED,
+    FAIL_REASON.NOT_LEADER: CommitResult.REFUSED,
+    FAIL_REASON.REQUEST_DENIED: CommitResult.REFUSED,
+    FAIL_REASON.DISCARDED: CommitResult.REFUSED,  # another term's entry was committed at its index
+    FAIL_REASON.LEADER_CHANGED: CommitResult.UNKNOWN,
+    FAIL_REASON.UNKNOWN_OUTCOME: CommitResult.UNKNOWN,
 }
 
 
 class Raft:
-    """One node's part in the Raft group. Create it, then `start` it; everything happens on the running event loop."""
+    """Runs one node's part of the Raft group on the event loop. Create it, and then call `start`."""
 
     def __init__(
         self,
@@ -96,26 +107,26 @@ class Raft:
         me: str,
         members: tuple[str, ...],
         journal: Journal,
-        transport: Links,
-        machine: Machine,
-        make_queue: Callable[[Raft], Queue],
+        transport: RaftTransport,
+        machine: StateMachine,
+        make_queue: Callable[[Raft], EntryQueue],
         log_time: LogTime,
         clock: Clock,
         entropy: Entropy,
         timing: Timing,
-        identity: Identity,
+        identity: ClusterIdentity,
         applied: int,
-        keep: Keep = KEEP,
+        keep: LogLimits = DEFAULT_LOG_LIMITS,
         install: Callable[[str, int], int | None] = lambda leader, least: None,
         may_lead: Callable[[Hello], bool] = lambda hello: True,
     ) -> None:
-        """Stops the node (DAMAGED) if the log does not continue from `applied`.
+        """Build the Raft group from the journal. Stop the node (DAMAGED) if the log does not continue from `applied`.
 
         Args:
             make_queue: makes the queue of what is to be appended. It may keep this object, but call it only later.
             applied: the index up to which the state store holds every entry; 0 for a new store.
             keep: how much of the log stays when it is cut.
-            install: as `Retention` wants it.
+            install: requests a snapshot when this node is too far behind; see `LogRetention`.
             may_lead: whether a peer may take over leadership, by what it reported when its link came up.
         """
         self.me = me
@@ -123,13 +134,13 @@ class Raft:
         self._clock, self._entropy, self._timing, self._log_time = clock, entropy, timing, log_time
         self._identity, self._voters = identity, members
         self._applied_at_start, self._may_lead, self._keep, self._install = applied, may_lead, keep, install
-        self._seen: tuple[Role, int, str | None] = (Role.FOLLOWER, journal.getCurrentTerm(), None)
-        if not journal.reaches(applied):
+        self._last_role: tuple[Role, int, str | None] = (Role.FOLLOWER, journal.getCurrentTerm(), None)
+        if not journal.continues_from(applied):
             log = (journal.first_index, journal.last_index)
             exits.fatal(ExitCode.DAMAGED, "the log does not reach the state", log=log, applied=applied)
         journal.on_written = self._on_written
         self._queue = make_queue(self)
-        self._handlers: dict[str, Callable[[str, Message], None]] = {}
+        self._handlers: dict[str, Callable[[str, RaftMessage], None]] = {}
         self._build_group()
         self.suspended: str | None = None
         """Why this node applies nothing any more; None while it does."""
@@ -137,10 +148,10 @@ class Raft:
         self._hellos: dict[str, Hello] = {}
         self.refused: Counter[str] = Counter()
         """Messages for which a peer lost its link, by type."""
-        self._proposals: dict[int, Done] = {}
+        self._proposals: dict[int, ProposalCallback] = {}
         self._ids = itertools.count(1)
         self._timer: Handle | None = None
-        self._timer_at, self._kicked, self._is_running = 0.0, False, False
+        self._timer_at, self._is_tick_requested, self._is_running = 0.0, False, False
         self._probed_at = self._witnessed_at = clock.monotonic()
 
     def _build_group(self) -> None:
@@ -150,32 +161,34 @@ class Raft:
         self.peer_ids = tuple(sorted(set(self._voters) - {me}))
         self._core = Replica(
             me=me, peers=self.peer_ids, journal=journal, transport=cast(Transport, transport), clock=clock,
-            entropy=entropy, timing=timing, apply=self._apply, on_elected=self._observe,
+            entropy=entropy, timing=timing, apply=self._apply_entry, on_elected=self._notify_role_change,
             on_behind=self._on_lagging,
         )  # fmt: skip
-        self._skew = Skew(peers=self.peer_ids, raw=transport.raw, clock=clock, limit_us=timing.skew_max_us)
-        self._stall = Stall(journal, clock=clock, raw=transport.raw, reset=transport.reset)
-        self._members = Members.decode(self.peer_ids, journal.kept(DOCUMENT))
-        journal.keep(DOCUMENT, self._members.encode)
-        self._stamps = Stamps(self._core, journal, self._skew, log_time, self._queue, self._members, clock, timing)
-        self._guard = Guard(
-            self._core, journal, me=me, peers=self.peer_ids, members=self._members, raw=transport.raw,
-            stamp_of=log_time.stamp_of, latest_stamp=self._stamps.latest,
+        self._skew = ClockSkew(
+            peers=self.peer_ids, send_raw=transport.send_raw, clock=clock, limit_us=timing.skew_max_us
+        )
+        self._stall = DiskStall(journal, clock=clock, send_raw=transport.send_raw, reset=transport.reset)
+        self._members = PeerStores.decode(self.peer_ids, journal.read_document(DOCUMENT))
+        journal.register_document(DOCUMENT, self._members.encode)
+        self._stamps = EntryStamps(self._core, journal, self._skew, log_time, self._queue, self._members, clock, timing)
+        self._guard = MessageFilter(
+            self._core, journal, me=me, peers=self.peer_ids, members=self._members, send_raw=transport.send_raw,
+            stamp_of=log_time.stamp_of, latest_stamp=self._stamps.latest_acceptable,
             skew=self._skew, stall=self._stall, clock=clock, entropy=entropy, timing=timing,
         )  # fmt: skip
-        self.reads = Reads(
+        self.reads = LinearizableReads(
             self._core, journal, me=me, peers=self.peer_ids, members=self._members, leader=lambda: self.leader,
-            raw=transport.raw, kick=self.kick, clock=clock, timing=timing,
+            send_raw=transport.send_raw, request_tick=self.request_tick, clock=clock, timing=timing,
         )  # fmt: skip
-        self._transfer = Transfer(
-            self._core, journal, successors=self.successors, kick=self.kick, clock=clock, timing=timing
+        self._transfer = LeadershipTransfer(
+            self._core, journal, successors=self.successors, request_tick=self.request_tick, clock=clock, timing=timing
         )
-        self.retention = Retention(
-            self._core, journal, raw=transport.raw, clock=clock, keep=self._keep, install=self._install
+        self.retention = LogRetention(
+            self._core, journal, send_raw=transport.send_raw, clock=clock, keep=self._keep, install=self._install
         )
         self._handlers |= {
             "clock": self._skew.on_probe,
-            "clock_ok": self._skew.on_answer,
+            "clock_ok": self._skew.on_probe_response,
             "behind": self.retention.on_behind,
             "installing": self.retention.on_installing,
             **self.reads.handlers,
@@ -186,33 +199,32 @@ class Raft:
     # --- start and stop -----------------------------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Apply what is known to be committed and not yet applied, then take part in the group."""
-        await self._replay()
+        """Apply the entries that are known to be committed and not yet applied, and then take part in the group."""
+        await self._replay_committed()
         self._core.reset_election()
         self._is_running = True
-        self._machine.on_role(*self._seen)
+        self._machine.on_role(*self._last_role)
         await self._transport.start()
         self._on_timer()
 
     async def stop(self) -> None:
-        """Leave the group. Open proposals become UNKNOWN and the log is made durable. The caller that opened the store
-        closes it."""
+        """Leave the group, sync the log, and report open proposals as UNKNOWN. The caller closes the store."""
         self._is_running = False
         if self._timer is not None:
             self._timer.cancel()
         await self._transport.stop()
         self._journal.close()
-        self._give_up(f"{self.me} is stopping")
+        self._fail_pending(f"{self.me} is stopping")
 
-    def _give_up(self, reason: str) -> None:
-        """End everything that waits for this group."""
-        self._transfer.end()
+    def _fail_pending(self, reason: str) -> None:
+        """End the leadership transfer, the reads and the proposals that wait for this group."""
+        self._transfer.stop()
         self.reads.close(reason)
         proposals, self._proposals = self._proposals, {}
         for done in proposals.values():
-            done(Fate.UNKNOWN, None)
+            done(CommitResult.UNKNOWN, None)
 
-    async def _replay(self) -> None:
+    async def _replay_committed(self) -> None:
         """Apply old entries in slices. The core would apply all of them in one tick and miss its heartbeats."""
         journal, commit = self._journal, max(self._journal.getRaftCommitIndex(), self._applied_at_start)
         applied, epoch = self._applied_at_start, self._identity.config_epoch
@@ -225,19 +237,19 @@ class Raft:
         else:
             self._core.resume(applied)
         if applied >= journal.getRaftCommitIndex():  # else an entry that is not applied may name newer stores
-            self._use_accepted()
+            self._apply_accepted_stores()
 
     def _may_apply(self) -> bool:
         return self.suspended is None and not self._is_sealed
 
     def _apply_stored(self, applied: int, last: int) -> int:
-        """Apply committed entries without the core, up to `last` or a seal. Returns the last index applied."""
+        """Apply committed entries without the core, up to `last` or a seal. Return the last index that was applied."""
         while applied < last and self._may_apply():
             command, applied, term = self._journal.entry(applied + 1)
-            self._apply(applied, term, payload_of(command))
+            self._apply_entry(applied, term, payload_of(command))
         return applied
 
-    def _apply(self, index: int, term: int, payload: bytes | None) -> object:
+    def _apply_entry(self, index: int, term: int, payload: bytes | None) -> object:
         try:
             return self._machine.apply(index, term, payload)
         except Exception as error:
@@ -245,10 +257,10 @@ class Raft:
 
     # --- ticks --------------------------------------------------------------------------------------------------------
 
-    def kick(self) -> None:
-        """Ask for a tick as soon as the running callback is done: a proposal or a read waits."""
-        if not self._kicked:
-            self._kicked = True
+    def request_tick(self) -> None:
+        """Schedule a tick for when the running callback is done, because a proposal or a read waits."""
+        if not self._is_tick_requested:
+            self._is_tick_requested = True
             self._clock.call_later(0, self._tick)
 
     def _on_timer(self) -> None:
@@ -260,11 +272,11 @@ class Raft:
         self._tick()
 
     def _set_timer(self) -> None:
-        """Look again soon while something is under way, and otherwise when something is due."""
+        """Schedule the next tick: soon while work is in flight, and otherwise when a heartbeat or probe is due."""
         now, soon = self._clock.monotonic(), self._timing.heartbeat / 2
         at = now + soon
-        if not (self._stall.is_on or self._queue.has_pending() or self.commit_index < self.last_index):
-            at = max(at, min(self._core.due_at(), self._probed_at + PROBE_SECONDS_MAX) + EARLY_SECONDS)
+        if not (self._stall.is_stalled or self._queue.has_pending() or self.commit_index < self.last_index):
+            at = max(at, min(self._core.next_deadline(), self._probed_at + PROBE_SECONDS_MAX) + EARLY_SECONDS)
         if self._timer is not None:
             if self._timer_at <= now + soon or self._timer_at == at:
                 return
@@ -273,41 +285,43 @@ class Raft:
         self._timer = self._clock.call_later(at - now, self._on_timer)
 
     def _tick(self) -> None:
-        self._kicked = False
+        self._is_tick_requested = False
         if not self._is_running or not self.is_voter:
             return
         try:
-            self._watch_clocks()
+            self._run_periodic_tasks()
             stalled = self._stall.seconds
             if stalled is None:
-                self._advance()
+                self._advance_core()
             elif stalled < self._timing.election_min:
-                self._core.keep_alive()
+                self._core.send_empty_heartbeats()
         except Exception as error:
             exits.unforeseen("unexpected exception in a tick of Raft", error)
         self._set_timer()
 
-    def _watch_clocks(self) -> None:
-        """Ask the peers for their time now and then, which also keeps the links open. Where messages come anyway, the
-        question leaves with the answer to one of them."""
+    def _run_periodic_tasks(self) -> None:
+        """Ask the peers for their time, and have the witness synced, whenever either is due.
+
+        The clock probes also keep the links open. Where messages come anyway, a probe leaves with the response to one.
+        """
         now = self._clock.monotonic()
         if now - self._probed_at >= PROBE_SECONDS:
             self._probed_at = now
             for peer in self.peer_ids:
                 self._skew.probe(peer)
-            self._stamps.watch()
-            self._retire_for_a_slower_clock()
+            self._stamps.watch_for_jumps()
+            self._hand_over_to_slower_clock()
         if now - self._witnessed_at >= WITNESS_SYNC_SECONDS:
             self._witnessed_at = now
             self._journal.sync_witness()
 
     def _on_written(self) -> None:
-        """A slow barrier is done: handle the messages that waited for it, and go on.
+        """Resume after a slow sync of the journal, and handle the messages that waited for it.
 
         The signal also comes for barriers that ended in time, among them the first one at start; then there is nothing
         to do.
         """
-        if not self._is_running or not self._stall.is_on or (ended := self._stall.end()) is None:
+        if not self._is_running or not self._stall.is_stalled or (ended := self._stall.end_if_durable()) is None:
             return
         seconds, waiting = ended
         if seconds >= self._timing.heartbeat:
@@ -319,15 +333,15 @@ class Raft:
             exits.unforeseen("unexpected exception in handling a message that waited for the disk", error)
         self._tick()
 
-    def _advance(self) -> None:
-        self._observe()
+    def _advance_core(self) -> None:
+        self._notify_role_change()
         self._guard.elections.before_tick()
         self._core.doTick(0.0)
         if self._is_sealed:
             self._restart_group(self.applied_index)
             return
-        self._observe()
-        self._retire()
+        self._notify_role_change()
+        self._hand_over_if_unfit()
         self._transfer.tick()
         self._append_proposal()
         self._core.replicate()
@@ -336,56 +350,62 @@ class Raft:
             return
         behind = self.applied_index < self._core.raftCommitIndex and self.suspended is None
         if behind or (self._core.is_alone() and self.commit_index < self.last_index and self.role is Role.LEADER):
-            self.kick()
+            self.request_tick()
 
-    def _observe(self) -> None:
+    def _notify_role_change(self) -> None:
         role, term = self._core.role(), self._core.raftCurrentTerm
         leader = self._core.leader_id()
         if leader == self.me and role is not Role.LEADER:
             leader = None  # the core forgets a moment later
-        if (role, term, leader) == self._seen:
+        if (role, term, leader) == self._last_role:
             return
-        was, self._seen = self._seen, (role, term, leader)
+        previous, self._last_role = self._last_role, (role, term, leader)
         _log.info("role", role=role.name, term=term, leader=leader)
         if role is not Role.LEADER:
-            self._transfer.end()
-        if was[2] != leader:
-            self.reads.refuse_asked(was[2], "the leader changed while the question was open")
+            self._transfer.stop()
+        if previous[2] != leader:
+            self.reads.refuse_reads_sent_to(previous[2], "the leader changed while the question was open")
         self._machine.on_role(role, term, leader)
 
     # --- proposals ----------------------------------------------------------------------------------------------------
 
     def _append_proposal(self) -> None:
         """Append at most one entry per tick, so that other tasks on the loop get a turn in between."""
-        if not self._queue.has_pending() or not self._may_append() or (stamp := self._stamps.next()) is None:
+        if not self._queue.has_pending() or not self._may_append() or (stamp := self._stamps.next_stamp()) is None:
             return
         entry = self._queue.next_entry(self.term, stamp)
         if entry is not None:
             payload, done = entry
-            self._core.append(payload, self._report_to(done))
+            self._core.append(payload, self._register_proposal(done))
 
     def _may_append(self) -> bool:
-        """Whether the leader may append: no entry is in flight, no hand-over runs, the state is complete.
+        """Return whether the leader may append: no entry is in flight, no transfer runs, and its state is complete.
 
         Proposals that arrive while an entry is in flight share the next one, and with it one sync and one round trip.
         """
-        if self.role is not Role.LEADER or self._transfer.is_on or self.suspended is not None:
+        if self.role is not Role.LEADER or self._transfer.is_running or self.suspended is not None:
             return False
-        return self._knows_its_past() and self.commit_index >= self.last_index
+        return self._has_applied_current_term() and self.commit_index >= self.last_index
 
-    def _knows_its_past(self) -> bool:
-        """Whether an entry of this term is applied here. Before that, the state may lack entries that an earlier leader
-        committed and acknowledged, since no commit index of this term covers them yet."""
+    def _has_applied_current_term(self) -> bool:
+        """Return whether this node has applied an entry of the current term.
+
+        Before that, the state may lack entries that an earlier leader committed and acknowledged, since no commit index
+        of this term covers them yet.
+        """
         return self._journal.term_at(self.applied_index) == self.term
 
-    def _report_to(self, done: Done) -> Callable[[object, int], None]:
-        """The core's callback for one proposal. An exception in `done` is a bug, as anywhere in a tick."""
+    def _register_proposal(self, done: ProposalCallback) -> Callable[[object, int], None]:
+        """Register a proposal's `done`, and return the callback for the core.
+
+        An exception in `done` ends the process.
+        """
         number = next(self._ids)
         self._proposals[number] = done
 
         def report(result: object, reason: int) -> None:
             if self._proposals.pop(number, None) is not None:
-                done(_FATES[reason], result)
+                done(_COMMIT_RESULTS[reason], result)
 
         return report
 
@@ -393,7 +413,7 @@ class Raft:
 
     @property
     def is_voter(self) -> bool:
-        """Whether this node is a member of the newest configuration that it knows, and durably holds its seal."""
+        """Whether this node is a member of the newest configuration that it knows, and has durably entered it."""
         return self.me in self._voters and self._identity.config_epoch == self._journal.epoch
 
     @property
@@ -401,40 +421,47 @@ class Raft:
         """Whether a seal is applied, and the log has not entered the next configuration yet."""
         return self._identity.config_epoch > self._journal.epoch
 
-    def seal(self, identity: Identity, members: tuple[str, ...]) -> None:
-        """The entry that is being applied names other members. The present ones apply and answer nothing more."""
+    def seal(self, identity: ClusterIdentity, members: tuple[str, ...]) -> None:
+        """End the current configuration, because the entry being applied names other members.
+
+        The old Raft group applies no more entries and answers no more reads.
+        """
         self._identity, self._voters = identity, members
         self._core.suspend()
         self.reads.close(MEMBERS_CHANGE)
 
     def _restart_group(self, applied: int) -> None:
-        """Go on from the journal as a new process would, with the members that the applied state names."""
+        """Rebuild the Raft group from the journal as a restart would, with the members that the applied state names."""
         if self._is_sealed:
             exits.failpoint("members.sealed")
-            self._journal.enter(self._identity.config_epoch, applied)
+            self._journal.enter_configuration(self._identity.config_epoch, applied)
             exits.failpoint("members.entered")
             _log.info("members changed", members=self._voters, epoch=self._journal.epoch, index=applied)
-        self._give_up(MEMBERS_CHANGE)
+        self._fail_pending(MEMBERS_CHANGE)
         self._hellos.clear()
         self._build_group()
         self._core.resume(applied)
         if self.suspended is not None:
             self._core.suspend()
         if self._is_running:
-            self._use_accepted()
+            self._apply_accepted_stores()
             self._core.set_election_deadline(0.0)  # there is no leader to wait for; if there is one, pre-vote fails
-            self._observe()
-            self.kick()
+            self._notify_role_change()
+            self.request_tick()
 
-    def committed(self, first: int, last: int) -> list[Entry]:
-        """Some of the applied entries from `first` to `last`, for a node outside the group. Empty if the log does not
-        hold the first one."""
+    def read_committed(self, first: int, last: int) -> list[RaftEntry]:
+        """Return a batch of the applied entries from `first` to at most `last`, for a node outside the group.
+
+        The list is empty if the log does not hold the entry `first`.
+        """
         start, end = self._journal.first_index, min(last, self.applied_index) + 1
         return self._journal[first - start : end - start] if start <= first < end else []
 
-    def take_committed(self, entries: Sequence[Entry]) -> None:
-        """Store and apply what `committed` has returned on another node. The first entry is the last that is applied
-        here, and none comes after a seal."""
+    def apply_fetched(self, entries: Sequence[RaftEntry]) -> None:
+        """Store and apply entries that `read_committed` has returned on another node.
+
+        The first entry must be the last one that is applied here, and none may come after a seal.
+        """
         was_voter = self.is_voter
         self._journal.add_committed(entries)
         applied = self._apply_stored(self.applied_index, entries[-1][1])
@@ -448,32 +475,33 @@ class Raft:
         """Make the applied state durable, so that a restart needs no leader to reach it again."""
         self._journal.sync()
 
-    def hears_leader(self) -> bool:
-        """Whether this node leads, or has heard a leader within the shortest election timeout."""
-        return self.role is Role.LEADER or self._guard.elections.hears_leader()
+    def has_recent_leader(self) -> bool:
+        """Return whether this node is the leader, or has heard from one within the shortest election timeout."""
+        return self.role is Role.LEADER or self._guard.elections.has_recent_leader()
 
     # --- cutting the log ----------------------------------------------------------------------------------------------
 
     def _on_lagging(self, peer: str) -> None:
-        self.retention.tell(peer)
+        self.retention.notify_behind(peer)
 
     def compact(self, behind: int) -> None:
-        """Cut the log behind a checked snapshot taken at `behind`, except for the entries that are kept."""
-        if self._is_running and self.retention.cut(behind, self.applied_index):
-            self.kick()
+        """Delete the log entries that a checked snapshot at the index `behind` covers, except those that are
+        retained."""
+        if self._is_running and self.retention.compact(behind, self.applied_index):
+            self.request_tick()
 
     def cut_before(self, first: int) -> None:
-        """Drop the entries before `first`, whoever may still need them. It must be before the last applied entry."""
+        """Delete the entries before `first`, even if peers need them. `first` must be before the last applied entry."""
         self.retention.cut_before(first)
         if self.is_voter:
-            self.kick()
+            self.request_tick()
         else:
             self._journal.sync()  # it has no ticks
 
     # --- called by the transport --------------------------------------------------------------------------------------
 
     def local_hello(self) -> Hello:
-        """Who this node is and how far its log reaches, now."""
+        """Build the first message for a new link, which says who this node is and how far its log reaches."""
         journal = self._journal
         return Hello(
             **asdict(self._identity),
@@ -482,14 +510,14 @@ class Raft:
             boots=journal.boots,
             barrier_seq=journal.sequence,
             rejoining=journal.rejoining,
-            seen=dict(self._guard.seen()),
+            seen=dict(self._guard.known_stores()),
             term=self.term,
             last_index=journal.last_index,
             last_term=journal.last_term,
         )
 
     def on_hello(self, peer_id: str, hello: Hello) -> str | None:
-        """Accept a member of the same cluster with the same configuration (None), or return what differs.
+        """Check a peer's hello. Return None if it has the same cluster and configuration, and otherwise what differs.
 
         A hello may be older than what this node has heard since it was sent. So a store that seems to have lost data
         only loses its link here. Its own node decides whether data is lost, by comparing its store with what our hello
@@ -498,48 +526,48 @@ class Raft:
         if peer_id not in self.peer_ids or hello.node != peer_id:
             return f"{hello.node} (by certificate {peer_id}) is not a peer of {self.me}"
         if hello.config_epoch > self._identity.config_epoch:  # this store may be a copy from before a seal
-            self._journal.must_hold(*hello.seen.get(self.me, ("", 0)))
+            self._journal.check_not_rolled_back(*hello.seen.get(self.me, ("", 0)))
         for name in ("cluster_id", "genesis_hash", "config_epoch", "member_set_hash"):
             theirs, ours = getattr(hello, name), getattr(self._identity, name)
             if theirs != ours:
                 return f"{name} differs: {peer_id} has {theirs}, we have {ours}"
-        self._guard.hear(peer_id, hello.seen)
-        if lost := self._members.lost(peer_id, hello.incarnation, hello.barrier_seq):
+        self._guard.merge_known_stores(peer_id, hello.seen)
+        if lost := self._members.count_lost_batches(peer_id, hello.incarnation, hello.barrier_seq):
             # The greeting may have been written before what others have since heard from it. It then comes again.
             return f"{peer_id} greets with a state of its store that is {lost} syncs old; it must greet again"
         return None
 
     def on_connected(self, peer_id: str, hello: Hello) -> None:
         self._hellos[peer_id] = hello
-        self._core.forget(peer_id)
-        if self._members.link(peer_id, hello.incarnation, hello.barrier_seq, rejoining=hello.rejoining):
+        self._core.reset_peer_progress(peer_id)
+        if self._members.on_connected(peer_id, hello.incarnation, hello.barrier_seq, rejoining=hello.rejoining):
             self._journal.sync()
-        if not self._members.counts(peer_id):
+        if not self._members.has_accepted_store(peer_id):
             _log.warning("peer does not count", peer=peer_id, incarnation=hello.incarnation, rejoining=hello.rejoining)
-        self._transport._onNodeConnected(self._core.member(peer_id))
+        self._transport._onNodeConnected(self._core.library_node(peer_id))
         self._skew.probe(peer_id)
-        self.kick()
+        self.request_tick()
 
     def on_disconnected(self, peer_id: str) -> None:
         self._hellos.pop(peer_id, None)
         self._stall.forget(peer_id)
-        self._transport._onNodeDisconnected(self._core.member(peer_id))
-        self._core.forget(peer_id)
-        self._members.unlink(peer_id)
+        self._transport._onNodeDisconnected(self._core.library_node(peer_id))
+        self._core.reset_peer_progress(peer_id)
+        self._members.on_disconnected(peer_id)
         self._skew.forget(peer_id)
-        self.reads.refuse_asked(peer_id, f"the link to {peer_id} ended while the question was open")
+        self.reads.refuse_reads_sent_to(peer_id, f"the link to {peer_id} ended while the question was open")
 
-    def on_message(self, peer_id: str, message: Message) -> None:
-        """Handle one message that `wire.check` has accepted."""
-        if message["type"] not in WITHOUT_CORE and self._stall.hold(peer_id, message):
+    def on_message(self, peer_id: str, message: RaftMessage) -> None:
+        """Handle one message that `wire.check_message` has accepted."""
+        if message["type"] not in WITHOUT_CORE and self._stall.hold_if_stalled(peer_id, message):
             return
         handler = self._handlers.get(message["type"])
         if handler is not None:
             handler(peer_id, message)
             return
         try:
-            accepted = self._guard.inp(peer_id, message)
-        except Refused as reason:
+            accepted = self._guard.filter_inbound(peer_id, message)
+        except InvalidPeerMessage as reason:
             self.refused[message["type"]] += 1
             _log.warning("peer refused", peer=peer_id, message=message["type"], reason=str(reason))
             self._transport.reset(peer_id)
@@ -552,13 +580,16 @@ class Raft:
 
     # --- other messages -----------------------------------------------------------------------------------------------
 
-    def listen(self, kind: str, handler: Callable[[str, Message], None]) -> None:
+    def register_handler(self, kind: str, handler: Callable[[str, RaftMessage], None]) -> None:
         """Call ``handler(peer, message)`` for every message of a type that consensus does not use."""
         self._handlers[kind] = handler
 
-    def tell(self, peer_id: str, message: Message) -> bool:
-        """Send such a message. It may get lost; False means that it was not sent."""
-        return self._transport.raw(peer_id, message)
+    def send_message(self, peer_id: str, message: RaftMessage) -> bool:
+        """Send a peer a message that is not part of consensus.
+
+        Return False if it was not sent; even so it may be lost.
+        """
+        return self._transport.send_raw(peer_id, message)
 
     def suspend(self, reason: str) -> None:
         """Stop applying, appending and serving in this process, and hand leadership over.
@@ -571,13 +602,13 @@ class Raft:
             self._core.suspend()
 
     def hellos(self) -> dict[str, Hello]:
-        """What every linked peer reported when its link came up."""
+        """Return the hello that each connected peer sent when its link came up."""
         return dict(self._hellos)
 
     # --- replaced stores ----------------------------------------------------------------------------------------------
 
-    def accept(self, incarnations: Mapping[str, str]) -> None:
-        """Set the store that counts for each member, as the applied state names it; "" where none was ever replaced.
+    def set_accepted_stores(self, incarnations: Mapping[str, str]) -> None:
+        """Set the accepted store of each member, as the applied state names it, or "" where none was ever replaced.
 
         Call it before `start`, and after every applied entry that changes it. It ends this node's own rejoining, or
         stops the node (MISCONFIGURED) if another store has taken its place. At start only the last store named counts,
@@ -585,16 +616,16 @@ class Raft:
         """
         self._accepted |= {node: incarnation for node, incarnation in incarnations.items() if incarnation}
         if self._is_running and not self._is_sealed:
-            self._use_accepted()
+            self._apply_accepted_stores()
 
-    def _use_accepted(self) -> None:
+    def _apply_accepted_stores(self) -> None:
         for node, incarnation in self._accepted.items():
             if node == self.me:
-                self._accepted_here(incarnation)
+                self._check_own_store_accepted(incarnation)
             elif self._members.accept(node, incarnation):
                 self._journal.sync()
 
-    def _accepted_here(self, incarnation: str) -> None:
+    def _check_own_store_accepted(self, incarnation: str) -> None:
         if incarnation != self._journal.incarnation.hex():
             if not self._journal.rejoining:
                 exits.fatal(
@@ -609,50 +640,55 @@ class Raft:
         """Whether this node's store replaces a lost one and is not accepted yet."""
         return self._journal.rejoining
 
-    def waiting(self) -> dict[str, str]:
-        """{member: incarnation} of the linked stores that wait to be accepted."""
-        return self._members.waiting()
+    def rejoining_stores(self) -> dict[str, str]:
+        """Return {member: incarnation} for the connected peers whose new stores wait to be accepted."""
+        return self._members.rejoining_stores()
 
     # --- handing over -------------------------------------------------------------------------------------------------
 
     async def transfer_leadership(self, to: str | None) -> bool | None:
-        """Hand leadership to `to`, or to the peer that is furthest along. Returns True once this node no longer leads.
+        """Transfer leadership to `to`, or to the most up-to-date peer. Return True once this node no longer leads.
 
-        Meanwhile nothing is appended, and entries in flight are committed first. Returns False, and goes on leading, if
+        Meanwhile nothing is appended, and entries in flight are committed first. Return False, and goes on leading, if
         no other member could lead, or an election timeout passed without success; also if this node does not lead.
-        Returns None if a peer was already asked to campaign: it may still take over.
+        Return None if a peer was already asked to campaign: it may still take over.
         """
         candidates = self.peer_ids if to is None else {to} & set(self.peer_ids)
         if self.role is not Role.LEADER or not candidates:
             return False
         return await self._transfer.run(to)
 
-    def _retire(self) -> None:
-        """A leader that cannot append any more asks another member to lead."""
-        if self.role is not Role.LEADER or self._transfer.is_on:
+    def _hand_over_if_unfit(self) -> None:
+        """Start a transfer of leadership if this leader is suspended or its clock is wrong."""
+        if self.role is not Role.LEADER or self._transfer.is_running:
             return
-        is_off = self._skew.is_off()
+        is_off = self._skew.is_own_clock_off()
         if not (is_off or self.suspended) or not self.successors():
             return
         if is_off:
-            _log.warning("clock off, handing over", from_median_us=self._skew.from_median_us())
+            _log.warning("clock off, handing over", from_median_us=self._skew.offset_from_median_us())
         else:
             _log.warning("suspended, handing over", reason=self.suspended)
-        self._transfer.begin()
+        self._transfer.start()
 
-    def _retire_for_a_slower_clock(self) -> None:
-        """Of two clocks that differ nobody knows the right one, but both nodes take the stamps of the slower one."""
-        if self.role is not Role.LEADER or self._transfer.is_on or not self._stamps.are_refused():
+    def _hand_over_to_slower_clock(self) -> None:
+        """Transfer leadership to a peer with a slower clock, if a majority would refuse this leader's timestamps.
+
+        Nobody knows which of two differing clocks is right, but both nodes accept the timestamps of the slower one.
+        """
+        if self.role is not Role.LEADER or self._transfer.is_running or not self._stamps.would_be_refused():
             return
-        if heir := self._skew.slowest(self.successors(), self._timing.ahead_max_us):
-            _log.warning("clocks differ, handing over", to=heir)
-            self._transfer.begin(heir)
+        if successor := self._skew.find_slowest_peer(self.successors(), self._timing.ahead_max_us):
+            _log.warning("clocks differ, handing over", to=successor)
+            self._transfer.start(successor)
 
     def successors(self) -> list[str]:
-        """The members that could lead in this node's place, as far as this node can see."""
+        """Return the members that could lead in this node's place, as far as this node knows."""
         hellos = self.hellos()
         able = (peer for peer in self._core.connected_peers() if peer not in hellos or self._may_lead(hellos[peer]))
-        return [peer for peer in able if self._members.counts(peer) and not self._skew.is_peer_off(peer)]
+        return [
+            peer for peer in able if self._members.has_accepted_store(peer) and not self._skew.is_peer_clock_off(peer)
+        ]
 
     # --- status -------------------------------------------------------------------------------------------------------
 
@@ -667,7 +703,7 @@ class Raft:
     @property
     def leader(self) -> str | None:
         """The member that this node believes to be the leader. It may be wrong."""
-        return self._seen[2]
+        return self._last_role[2]
 
     @property
     def stalled_s(self) -> float | None:
@@ -692,28 +728,30 @@ class Raft:
 
     @property
     def clock_ok(self) -> bool:
-        """Whether this node may judge by time."""
-        return self.clock_trouble is None
+        """Whether the clocks are good enough for this node to make decisions that depend on time."""
+        return self.clock_problem is None
 
     @property
-    def clock_trouble(self) -> str | None:
-        """What is wrong with the clocks, so that this node may not judge by time; None if it may."""
-        return self._stamps.trouble(self.me)
+    def clock_problem(self) -> str | None:
+        """What is wrong with the clocks, so that this node may make no decision that depends on time, or None."""
+        return self._stamps.describe_problem(self.me)
 
     @property
     def log_ahead_us(self) -> int:
         """How far the newest entry is ahead of this node's clock, in microseconds; 0 if it is not."""
         return self._stamps.ahead_us
 
-    def logged(self, index: int) -> list[tuple[int, int, bytes | None]]:
-        """Some entries from ``index`` on, each with its term and its part for the state machine. None if the log does
-        not hold that entry, or not any more."""
+    def read_payloads(self, index: int) -> list[tuple[int, int, bytes | None]]:
+        """Return a batch of entries from ``index`` on, each with its index, term and payload for the state machine.
+
+        The list is empty if the log does not hold that entry.
+        """
         position = index - self._journal.first_index
-        found = self._journal[position : len(self._journal)] if position >= 0 else []
-        return [(at, term, payload_of(command)) for command, at, term in found]
+        entries = self._journal[position : len(self._journal)] if position >= 0 else []
+        return [(at, term, payload_of(command)) for command, at, term in entries]
 
     def peers(self) -> list[PeerStatus]:
-        """Every peer, connected or not, in the order of their ids."""
+        """Return the status of every peer, connected or not, in the order of their ids."""
         links = self._transport.peers()
         now = self._clock.monotonic()
         return [self._peer_status(peer, links.get(peer), now) for peer in self.peer_ids]
@@ -721,49 +759,57 @@ class Raft:
     def _peer_status(self, peer: str, link: PeerLink | None, now: float) -> PeerStatus:
         match = self._core.match_index(peer) if self.role is Role.LEADER else 0
         never = link is None or link.last_heard == float("-inf")
-        linked = self._members.linked(peer)
+        linked = self._members.linked_store(peer)
         return PeerStatus(
             id=peer,
             reachable=link is not None and link.connected,
             match_index=match,
             lag=self.last_index - match if self.role is Role.LEADER else 0,
             last_contact_ms=None if never or link is None else round((now - link.last_heard) * 1000),
-            counts=self._members.counts(peer),
-            rejoining=peer in self._members.waiting(),
+            counts=self._members.has_accepted_store(peer),
+            rejoining=peer in self._members.rejoining_stores(),
             incarnation=linked.incarnation if linked else None,
         )
 
     def is_current(self) -> bool:
-        """Whether this node has applied everything committed, as far as a leader with a majority has reported."""
-        if self.stalled_s is not None or not self.quorum_heard() or not self._knows_its_past():
+        """Return whether this node has applied everything committed, as far as a leader with a majority has
+        reported."""
+        if self.stalled_s is not None or not self.has_quorum_contact() or not self._has_applied_current_term():
             return False
         if self.role is Role.LEADER:
             return self.applied_index >= self.commit_index
-        return self._guard.elections.hears_leader() and self.applied_index >= self._guard.leader_commit
+        return self._guard.elections.has_recent_leader() and self.applied_index >= self._guard.leader_commit
 
     def current_at(self) -> float:
-        """When everything that this node has applied was current, if `is_current` holds (seconds of uptime)."""
-        leader = self.leader
-        asked_leader = float("inf") if leader in (None, self.me) else self._skew.asked_at(leader)
-        return min(self.majority_at(), asked_leader)
+        """Return when this node's applied state was last known to be current, in seconds of uptime.
 
-    def majority_at(self) -> float:
-        """When this node last had contact with a majority, in seconds of uptime.
-
-        The time counts from its question, not from the answer. So a pause of this process or a slow network can only
-        make the contact look older than it is.
+        The result is meaningful only while `is_current` returns True.
         """
-        asked = sorted(map(self._skew.asked_at, filter(self._members.counts, self.peer_ids)), reverse=True)
+        leader = self.leader
+        asked_leader = float("inf") if leader in (None, self.me) else self._skew.last_answered_probe_at(leader)
+        return min(self.last_majority_contact(), asked_leader)
+
+    def last_majority_contact(self) -> float:
+        """Return when this node last had contact with a majority, in seconds of uptime.
+
+        The time is that of the probe, not of the response. So a pause of this process or a slow network can only make
+        the contact look older than it is.
+        """
+        asked = sorted(
+            map(self._skew.last_answered_probe_at, filter(self._members.has_accepted_store, self.peer_ids)),
+            reverse=True,
+        )
         others = (len(self.peer_ids) + 1) // 2 + self.rejoining
         if others == 0:
             return self._clock.uptime_us() / 1_000_000
         return asked[others - 1] if others <= len(asked) else float("-inf")
 
-    def quorum_heard(self) -> bool:
-        """Whether a majority of the group, this node included, was heard within an election timeout."""
+    def has_quorum_contact(self) -> bool:
+        """Return whether this node has heard from a majority, itself included, within an election timeout."""
         oldest = self._clock.monotonic() - self._timing.election_max
         links = self._transport.peers()
         heard = sum(
-            link.connected and link.last_heard >= oldest and self._members.counts(peer) for peer, link in links.items()
+            link.connected and link.last_heard >= oldest and self._members.has_accepted_store(peer)
+            for peer, link in links.items()
         )
         return 2 * (heard + (not self.rejoining)) > len(self.peer_ids) + 1

@@ -1,4 +1,4 @@
-"""``Elections``: whether this node may campaign, which PySyncObj does not ask.
+"""Decides whether this node may start an election, which PySyncObj would do without asking.
 
 A node that cannot hear the leader must not depose it, so it asks the other members first (pre-vote, Raft dissertation
 §9.6). They agree only if they hear no leader either and their logs are not ahead. No term changes until a majority has
@@ -12,8 +12,8 @@ from enum import Enum, auto
 
 from cluster.raft.journal import Journal
 from cluster.raft.replica import Replica, Timing
-from cluster.raft.skew import Skew
-from cluster.raft.wire import Message
+from cluster.raft.skew import ClockSkew
+from cluster.raft.wire import RaftMessage
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
 
@@ -25,7 +25,7 @@ that entry and hands leadership over.
 """
 
 
-class Permission(Enum):
+class CampaignPermission(Enum):
     """What allows this node to campaign at its next election."""
 
     NONE = auto()
@@ -35,8 +35,8 @@ class Permission(Enum):
     """The leader asked this node to take over. Only time ends this: the leader goes on sending heartbeats."""
 
 
-class Elections:
-    """One node's permission to campaign. Call `before_tick` right before every tick of the core."""
+class PreVote:
+    """Runs the pre-vote that permits this node to campaign. Call `before_tick` right before each tick of the core."""
 
     def __init__(
         self,
@@ -44,27 +44,27 @@ class Elections:
         journal: Journal,
         *,
         peers: Sequence[str],
-        raw: Callable[[str, Message], bool],
-        skew: Skew,
+        send_raw: Callable[[str, RaftMessage], bool],
+        skew: ClockSkew,
         clock: Clock,
         entropy: Entropy,
         timing: Timing,
     ) -> None:
-        self._core, self._journal, self._peers, self._raw, self._skew = core, journal, tuple(peers), raw, skew
+        self._core, self._journal, self._peers, self._send_raw, self._skew = core, journal, tuple(peers), send_raw, skew
         self._clock, self._entropy, self._timing = clock, entropy, timing
         self._heard_at = clock.monotonic() - timing.election_max
-        self.permission = Permission.NONE
+        self.permission = CampaignPermission.NONE
         self._permitted_until = 0.0
         """When the leader's permission ends."""
         self._round, self._round_term = 0, 0
         self._willing: set[str] = set()
 
     def before_tick(self) -> None:
-        """Let the core campaign if an election is due and this node may. If it may not yet, ask the other members."""
+        """Let the core campaign if an election is due and permitted. If it is not permitted yet, start a pre-vote."""
         self._core.may_campaign = False
         now = self._clock.monotonic()
-        if self.permission is Permission.LEADER and now >= self._permitted_until:
-            self.permission = Permission.NONE
+        if self.permission is CampaignPermission.LEADER and now >= self._permitted_until:
+            self.permission = CampaignPermission.NONE
             self._core.end_transfer()
         if self._core.is_leader() or self._core.election_deadline() >= now:
             return
@@ -73,31 +73,31 @@ class Elections:
             # Its store may lack votes it once gave, or it has applied less than it stores.
             self._core.set_election_deadline(now + self._timing.election_max)
             return
-        if self._core.is_alone() or self.permission is not Permission.NONE:
-            self.permission = Permission.NONE
+        if self._core.is_alone() or self.permission is not CampaignPermission.NONE:
+            self.permission = CampaignPermission.NONE
             self._core.may_campaign = True
             return
         self._core.set_election_deadline(now + self._timing.election_min * (0.2 + 0.6 * self._entropy.random()))
-        if self._skew.is_off() and not is_last_resort:
+        if self._skew.is_own_clock_off() and not is_last_resort:
             return
-        self._ask_members()
+        self._request_pre_votes()
 
-    def hears_leader(self) -> bool:
-        """Whether a leader was heard within the shortest election timeout."""
+    def has_recent_leader(self) -> bool:
+        """Return whether this node has heard from a leader within the shortest election timeout."""
         return self._clock.monotonic() - self._heard_at < self._timing.election_min
 
-    def on_leader(self) -> None:
-        """A leader was heard."""
+    def on_leader_contact(self) -> None:
+        """Record that a leader has been heard from, which cancels a pre-vote that this node has won."""
         self._heard_at = self._clock.monotonic()
-        if self.permission is Permission.MAJORITY:
-            self.permission = Permission.NONE
+        if self.permission is CampaignPermission.MAJORITY:
+            self.permission = CampaignPermission.NONE
 
-    def on_take_over(self) -> None:
-        """The leader asks this node to campaign."""
-        self.permission = Permission.LEADER
+    def on_timeout_now(self) -> None:
+        """Permit a campaign for a short time, because the leader has asked this node to take over."""
+        self.permission = CampaignPermission.LEADER
         self._permitted_until = self._clock.monotonic() + self._timing.election_min
 
-    def _ask_members(self) -> None:
+    def _request_pre_votes(self) -> None:
         self._round, self._round_term = self._round + 1, self._core.raftCurrentTerm
         self._willing = set()
         question = {
@@ -108,23 +108,23 @@ class Elections:
             "lt": self._journal.last_term,
         }
         for peer in self._peers:
-            self._raw(peer, question)
+            self._send_raw(peer, question)
 
-    def on_question(self, peer: str, message: Message) -> None:
-        """Agree that `peer` campaigns, or tell it that its term is over, or say nothing."""
-        if self._core.is_leader() or self.hears_leader():
+    def on_pre_vote_request(self, peer: str, message: RaftMessage) -> None:
+        """Handle a peer's pre-vote request: grant it, tell the peer that its term is over, or ignore it."""
+        if self._core.is_leader() or self.has_recent_leader():
             return
         if message["t"] < self._core.raftCurrentTerm:
-            self._raw(peer, {"type": "stale_term", "t": self._core.raftCurrentTerm})
+            self._send_raw(peer, {"type": "stale_term", "t": self._core.raftCurrentTerm})
         elif (message["lt"], message["li"]) >= (self._journal.last_term, self._journal.last_index):
-            self._raw(peer, {"type": "pv_ok", "r": message["r"]})
+            self._send_raw(peer, {"type": "pv_ok", "r": message["r"]})
 
-    def on_agreement(self, peer: str, message: Message) -> None:
-        """Count the agreement; a majority starts the election."""
-        if (message["r"], self._core.raftCurrentTerm) != (self._round, self._round_term) or self.hears_leader():
+    def on_pre_vote_granted(self, peer: str, message: RaftMessage) -> None:
+        """Count a pre-vote that a peer has granted, and start the election once a majority has."""
+        if (message["r"], self._core.raftCurrentTerm) != (self._round, self._round_term) or self.has_recent_leader():
             return
         self._willing.add(peer)
         if 2 * (len(self._willing) + 1) > len(self._peers) + 1:
-            if self.permission is Permission.NONE:
-                self.permission = Permission.MAJORITY
+            if self.permission is CampaignPermission.NONE:
+                self.permission = CampaignPermission.MAJORITY
             self._core.set_election_deadline(0.0)

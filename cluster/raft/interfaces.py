@@ -1,4 +1,4 @@
-"""The types that consensus shares with the rest of a node: what it calls, and what it reports."""
+"""Defines the types that consensus shares with the rest of a node: what it calls, and what it reports."""
 
 from __future__ import annotations
 
@@ -10,14 +10,15 @@ from typing import Any, NamedTuple, Protocol
 from pysyncobj.node import Node
 
 from cluster.raft.replica import Role
-from cluster.raft.wire import Message
+from cluster.raft.wire import RaftMessage
 
-Done = Callable[["Fate", object], None]
-"""Called once with the fate of a proposal. With COMMITTED comes what `Machine.apply` returned for its entry."""
+ProposalCallback = Callable[["CommitResult", object], None]
+"""This is called once with the result of a proposal. With COMMITTED, it also gets what `StateMachine.apply`
+returned."""
 
 
-class Fate(Enum):
-    """What became of a proposal."""
+class CommitResult(Enum):
+    """Whether a proposed log entry was committed, was refused for good, or has an unknown outcome."""
 
     COMMITTED = auto()
     REFUSED = auto()
@@ -26,23 +27,23 @@ class Fate(Enum):
     """It may or may not be applied, now or later. Only its idempotency key can tell."""
 
 
-class Queue(Protocol):
-    """What waits to enter the log."""
+class EntryQueue(Protocol):
+    """The queue from which the leader takes new log entries."""
 
     def has_pending(self) -> bool:
-        """Whether anything waits to be appended. Asked at every tick."""
+        """Return whether anything waits to be appended. This is called at every tick."""
         ...
 
-    def next_entry(self, term: int, stamp: int) -> tuple[bytes, Done] | None:
-        """The next entry to append, stamped with `stamp` (microseconds) by its writer; None when nothing waits."""
+    def next_entry(self, term: int, stamp: int) -> tuple[bytes, ProposalCallback] | None:
+        """Return the next entry to append, with the timestamp `stamp` (microseconds), or None if nothing waits."""
         ...
 
     def has_clock_acceptance(self) -> bool:
-        """Whether an admin's order to accept the clocks waits."""
+        """Return whether the queue holds an admin's command to accept the clocks as they are."""
         ...
 
 
-class Machine(Protocol):
+class StateMachine(Protocol):
     """The replicated state machine. An exception in it ends the process."""
 
     def apply(self, index: int, term: int, payload: bytes | None) -> object:
@@ -53,27 +54,27 @@ class Machine(Protocol):
         ...
 
     def on_role(self, role: Role, term: int, leader: str | None) -> None:
-        """Role, term or known leader changed. Called before `next_entry` of a new term."""
+        """React to a change of the role, the term or the known leader. This comes before `next_entry` of a new term."""
         ...
 
 
 class LogTime(Protocol):
-    """The time of log entries, in microseconds."""
+    """Provides the timestamps of log entries, in microseconds."""
 
     def stamp_of(self, payload: bytes) -> int:
-        """The stamp in an entry's envelope. Raises Corrupt if the payload is not an entry."""
+        """Return the timestamp in an encoded entry. Raise Corrupt if the payload is not an entry."""
         ...
 
     def newest(self) -> int:
-        """The newest stamp in the state; 0 before the first."""
+        """Return the timestamp of the last applied entry, or 0 before the first."""
         ...
 
     def now(self) -> int:
-        """The stamp of an entry made now."""
+        """Return the timestamp that an entry would get now."""
         ...
 
     def is_accepted(self) -> bool:
-        """Whether an admin has accepted the clocks as they are now, although they jumped or the log is ahead."""
+        """Return whether an admin has accepted the clocks as they are now, although they jumped or the log is ahead."""
         ...
 
 
@@ -85,13 +86,13 @@ class PeerLink(NamedTuple):
     last_heard: float
 
 
-class Links(Protocol):
+class RaftTransport(Protocol):
     """The methods of the transport that the driver uses; also a `pysyncobj.transport.Transport`. See transport.py."""
 
     receiver: Any
     guard: Any
 
-    def raw(self, peer_id: str, message: Message, /) -> bool: ...
+    def send_raw(self, peer_id: str, message: RaftMessage, /) -> bool: ...
     def reset(self, peer_id: str, /) -> None: ...
     def set_peers(self, peer_ids: Sequence[str], /) -> None: ...
     def peers(self) -> dict[str, PeerLink]: ...
@@ -102,8 +103,8 @@ class Links(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
-    """The fields of this node's hello that change only with the members."""
+class ClusterIdentity:
+    """The fields of this node's hello that identify its cluster and build. They change only with the members."""
 
     cluster_id: str
     genesis_hash: str
@@ -117,8 +118,8 @@ class Identity:
 class PeerStatus:
     """One peer as this node sees it. `match_index` and `lag` (entries) are meaningful on the leader only.
 
-    `counts`: its votes and acknowledgements count, because it is linked with the store accepted for this member.
-    `incarnation` names the store at the other end. `rejoining`: that store waits to be accepted.
+    `counts` says that the peer's votes and acknowledgements count, because its store is the one accepted for this
+    member. `incarnation` identifies the peer's store, and `rejoining` says that this store waits to be accepted.
     """
 
     id: str

@@ -1,4 +1,4 @@
-"""The Raft log, term and vote of this node, and the barrier that makes them durable.
+"""Stores the Raft log, term and vote of this node, and provides the barrier that makes them durable.
 
 The core writes here as it runs. No message that depends on a write (an acknowledgement, a vote, a request for votes)
 may leave the node before `barrier` has returned. A barrier is one batch and one sync. It covers the entries, cuts, term
@@ -37,12 +37,12 @@ import pysyncobj.journal
 from cluster.runtime import exits
 from cluster.runtime.exits import RUNBOOK, ExitCode
 from cluster.storage import layout
-from cluster.storage.kv import Batch, Family, KeyValue
-from cluster.storage.sync_marker import Mark, Witness
+from cluster.storage.kv import Family, KeyValue, KeyValueBatch
+from cluster.storage.sync_marker import SyncMark, Witness
 from cluster.storage.syncer import BlockingSyncer, Syncer
 from swoosh.errors import Corrupt
 
-Entry = tuple[bytes, int, int]
+RaftEntry = tuple[bytes, int, int]
 """(command, index, term), as the core wants it. The first byte of a command is its type: 0 regular, 1 no-op."""
 
 SLICE_BYTES = 256 << 10
@@ -62,8 +62,8 @@ _NO_OP = b"\x01"
 _END = b"\xff" * 9  # greater than every key
 
 
-class Meta(msgspec.Struct, frozen=True, array_like=True):
-    """What is stored beside the log, under one key and with a checksum."""
+class JournalMeta(msgspec.Struct, frozen=True, array_like=True):
+    """The Raft state that is stored beside the log, such as the term and the vote, under one key with a checksum."""
 
     cluster_id: str
     node: str
@@ -84,21 +84,21 @@ class Meta(msgspec.Struct, frozen=True, array_like=True):
     """Peers have seen newer data of this store than it holds. It is never served again."""
 
 
-class Write(NamedTuple):
-    """A barrier under way: what will be durable when it is done."""
+class PendingWrite(NamedTuple):
+    """A sync of the journal that is under way, with the batch number and the last index that it makes durable."""
 
     sequence: int
     last_index: int
 
 
 class Journal(pysyncobj.journal.Journal):
-    """The log in the two forms needed: as PySyncObj's list, which starts at its first entry, and by Raft index."""
+    """The durable Raft log, term and vote. Entries can be read by Raft index, or by position as PySyncObj does."""
 
     def __init__(
         self,
         kv: KeyValue,
         witness: Witness,
-        meta: Meta,
+        meta: JournalMeta,
         *,
         memory_entries: int = MEMORY_ENTRIES,
         syncer: Syncer | None = None,
@@ -106,21 +106,21 @@ class Journal(pysyncobj.journal.Journal):
         self._kv, self._witness, self._meta = kv, witness, meta
         self._syncer = syncer or BlockingSyncer()
         self._memory_entries = memory_entries
-        self._batch = Batch()
+        self._batch = KeyValueBatch()
         self._dirty = self._promises = self._sync_witness = False
-        self._write: Write | None = None
+        self._write: PendingWrite | None = None
         self.on_written: Callable[[], None] = lambda: None
         """Called on the event loop when a slow barrier may be done; then call `begin_barrier` again."""
         self._term, self._vote, self._commit = meta.term, meta.vote, meta.commit
-        self._first: Entry | None = None
-        self._tail: list[Entry] = []
+        self._first: RaftEntry | None = None
+        self._tail: list[RaftEntry] = []
         self._tail_bytes = 0
         self._sizes = array("I")
         self._bytes = 0
-        self._load()
+        self._load_entries()
         self._durable = self.last_index
-        self._kept: dict[bytes, Callable[[], bytes]] = {}
-        self.epoch = _epoch_in(kv)
+        self._documents: dict[bytes, Callable[[], bytes]] = {}
+        self.epoch = _read_epoch(kv)
         """The configuration to which the end of the log belongs."""
 
     # --- start and stop -----------------------------------------------------------------------------------------------
@@ -138,22 +138,22 @@ class Journal(pysyncobj.journal.Journal):
         index: int = 0,
         term: int = 0,
     ) -> None:
-        """Write the first record of a new store, synced, and the witness's first mark. Only once for each store.
+        """Create the journal of a new store and the first mark of its witness, and sync both. Call this only once.
 
         `rejoining` marks a store that replaces a lost one. If the store begins with a state, `index` and `term` are
         those of the state; the log then begins with two entries that do nothing, up to `index`.
         """
         if kv.get(Family.META, META_KEY) is not None or witness.read() is not None:
             exits.fatal(ExitCode.DAMAGED, "there is already a journal or a witness here", node=node)
-        meta = Meta(
+        meta = JournalMeta(
             cluster_id, node, incarnation, boots=0, sequence=1, term=term, vote=None, commit=index, rejoining=rejoining
         )
-        batch = Batch()
+        batch = KeyValueBatch()
         for at in range(index - 1, index + 1) if index else ():
             _put_entry(batch, (_NO_OP, at, term))
         batch.put(Family.META, META_KEY, _encode_meta(meta))
         kv.write(batch, sync=True)
-        witness.write(Mark(incarnation, meta.sequence))
+        witness.write(SyncMark(incarnation, meta.sequence))
         witness.sync()
 
     @classmethod
@@ -167,24 +167,27 @@ class Journal(pysyncobj.journal.Journal):
         memory_entries: int = MEMORY_ENTRIES,
         syncer: Syncer | None = None,
     ) -> Journal:
-        """Open the journal of an existing store and note the start, synced. Stops the node as `examine` does."""
-        meta = cls._checked_meta(kv, witness, cluster_id, node)
+        """Open the journal of an existing store, and durably count the start.
+
+        Stop the node in the same cases as `open_read_only`.
+        """
+        meta = cls._load_and_check_meta(kv, witness, cluster_id, node)
         meta = msgspec.structs.replace(meta, boots=meta.boots + 1)
         journal = cls(kv, witness, meta, memory_entries=memory_entries, syncer=syncer)
         journal.sync()
         return journal
 
     @classmethod
-    def examine(cls, kv: KeyValue, witness: Witness, *, cluster_id: str, node: str) -> Journal:
+    def open_read_only(cls, kv: KeyValue, witness: Witness, *, cluster_id: str, node: str) -> Journal:
         """Read the journal of an existing store without writing anything.
 
         Stops the node if the store belongs to another node (MISCONFIGURED), is incomplete (DAMAGED), or was found to be
         an older copy (ROLLED_BACK).
         """
-        return cls(kv, witness, cls._checked_meta(kv, witness, cluster_id, node))
+        return cls(kv, witness, cls._load_and_check_meta(kv, witness, cluster_id, node))
 
     @staticmethod
-    def _checked_meta(kv: KeyValue, witness: Witness, cluster_id: str, node: str) -> Meta:
+    def _load_and_check_meta(kv: KeyValue, witness: Witness, cluster_id: str, node: str) -> JournalMeta:
         meta = decode_meta(kv.get(Family.META, META_KEY))
         if (meta.cluster_id, meta.node) != (cluster_id, node):
             exits.fatal(
@@ -199,13 +202,12 @@ class Journal(pysyncobj.journal.Journal):
         return meta
 
     def move_into(self, kv: KeyValue, index: int, term: int) -> None:
-        """Turn a checkpoint of a peer's store, taken at entry (`index`, `term`), into this node's own, in one synced
-        batch.
+        """Turn a checkpoint of a peer's store, taken at the entry (`index`, `term`), into this node's own store.
 
-        The peer's promises, log and other private data are replaced by this node's. Of the logs, the two entries up to
-        `index` stay, and this node's later entries too if its log holds that same entry: an acknowledged entry must
-        survive an install that was prepared while this node caught up (Raft §7). The store of this journal is not
-        changed, so the move can be repeated after a crash.
+        One synced batch replaces the peer's promises, log and other private data by this node's. Of the logs, the two
+        entries up to `index` stay, and this node's later entries too if its log holds that same entry: an acknowledged
+        entry must survive an install that was prepared while this node caught up (Raft §7). The store of this journal
+        is not changed, so the move can be repeated after a crash.
 
         Raises:
             Corrupt: the checkpoint does not hold that entry.
@@ -214,14 +216,14 @@ class Journal(pysyncobj.journal.Journal):
         entries = [_decode_entry(*row) for row in kv.iterate(Family.LOG, _KEY.pack(first), _KEY.pack(index + 1))]
         if [at for _, at, _ in entries] != list(range(first, index + 1)) or entries[-1][2] != term:
             raise Corrupt(f"the checkpoint does not hold entry {index} of term {term}")
-        epoch, least_term, ours = _epoch_in(kv), term, self.term_at(index)
+        epoch, least_term, ours = _read_epoch(kv), term, self.term_at(index)
         if epoch > self.epoch:  # our configuration is sealed, so what our log has beyond the checkpoint is void
             least_term, ours = decode_meta(kv.get(Family.META, META_KEY)).term, None
         if ours is not None and ours != term and index <= self._commit:
             exits.fatal(ExitCode.DIVERGED, "a checkpoint contradicts a committed entry", at=(index, term), ours=ours)
         if ours == term:
             entries += [self.entry(at) for at in range(index + 1, self.last_index + 1)]
-        batch = Batch()
+        batch = KeyValueBatch()
         for family in (Family.LOG, *layout.NODE_LOCAL):
             batch.delete_range(family, b"", _END)
         for entry in entries:
@@ -229,12 +231,16 @@ class Journal(pysyncobj.journal.Journal):
         _replace_node_meta(batch, self._kv, kv)
         if epoch > self.epoch:
             _put_epoch(batch, epoch)
-        batch.put(Family.META, META_KEY, _encode_meta(self._meta_after(index, least_term, entries[-1][1])))
+        batch.put(
+            Family.META, META_KEY, _encode_meta(self._build_meta_for_checkpoint(index, least_term, entries[-1][1]))
+        )
         kv.write(batch, sync=True)
 
-    def _meta_after(self, index: int, term: int, last: int) -> Meta:
-        """This node's promises, on a store whose state is that of `index`. If `term` is newer than its own, this node
-        has not voted in it."""
+    def _build_meta_for_checkpoint(self, index: int, term: int, last: int) -> JournalMeta:
+        """Build this node's term, vote and commit index for a store whose state is that of `index`.
+
+        If `term` is newer than the node's own, the node has not voted in it.
+        """
         return msgspec.structs.replace(
             self._meta,
             term=max(self._term, term),
@@ -248,27 +254,29 @@ class Journal(pysyncobj.journal.Journal):
         self._witness.sync()
 
     def sync_witness(self) -> None:
-        """Make the next barrier sync the witness too, and make a barrier due. Between two calls, a power cut may leave
-        the witness older than the store, never newer."""
+        """Make a barrier due that also syncs the witness.
+
+        Between two calls, a power cut may leave the witness older than the store, but never newer.
+        """
         self._sync_witness = self._dirty = True
 
-    def _load(self) -> None:
+    def _load_entries(self) -> None:
         for key, value in self._kv.iterate(Family.LOG):
             entry = _decode_entry(key, value)
             if self._tail and entry[1] != self.last_index + 1:
                 exits.fatal(ExitCode.DAMAGED, "the log has a gap", after=self.last_index, next=entry[1])
-            self._append(entry)
-            self._trim()
+            self._append_to_cache(entry)
+            self._trim_cache()
 
     # --- durability ---------------------------------------------------------------------------------------------------
 
     def barrier(self) -> None:
-        """Put everything added, cut, promised or voted so far on stable storage before returning."""
+        """Sync all changes to the log, the term and the vote, and block until they are on stable storage."""
         while not self.begin_barrier():
             self._syncer.wait()
 
     def begin_barrier(self) -> bool:
-        """As `barrier`, but wait only a moment. True means that everything is durable.
+        """Start to sync all changes without blocking. Return True if everything is durable already.
 
         Otherwise the write goes on and `on_written` is called later. Until then, nothing that depends on the write may
         leave the node or be applied.
@@ -277,7 +285,7 @@ class Journal(pysyncobj.journal.Journal):
             if self._write is not None:
                 if not self._syncer.is_done():
                     return False
-                self._written(self._write)
+                self._complete_write(self._write)
             if not self._dirty:
                 return True
             self._begin_write()
@@ -296,25 +304,25 @@ class Journal(pysyncobj.journal.Journal):
             vote=self._vote,
             commit=self._commit,
         )
-        batch, self._batch, self._dirty, self._promises = self._batch, Batch(), False, False
+        batch, self._batch, self._dirty, self._promises = self._batch, KeyValueBatch(), False, False
         sync_witness, self._sync_witness = self._sync_witness, False
         batch.put(Family.META, META_KEY, _encode_meta(meta))
-        for key, document in self._kept.items():
-            batch.put(Family.META, key, _with_checksum(document()))
-        self._write = Write(meta.sequence, self.last_index)
+        for key, document in self._documents.items():
+            batch.put(Family.META, key, _add_checksum(document()))
+        self._write = PendingWrite(meta.sequence, self.last_index)
 
         def write() -> None:
             self._kv.write(batch, sync=True)
-            self._witness.write(Mark(meta.incarnation, meta.sequence))
+            self._witness.write(SyncMark(meta.incarnation, meta.sequence))
             if sync_witness:
                 self._witness.sync()
 
-        self._syncer.begin(write, self._finished)
+        self._syncer.begin(write, self._on_syncer_finished)
 
-    def _finished(self) -> None:
+    def _on_syncer_finished(self) -> None:
         self.on_written()
 
-    def _written(self, write: Write) -> None:
+    def _complete_write(self, write: PendingWrite) -> None:
         self._write = None
         # Only now may a hello name this batch. If it did so earlier and a power cut then lost the batch, the store
         # would look like an older copy. Only the batch number changes: other changes noted meanwhile go out with the
@@ -322,7 +330,7 @@ class Journal(pysyncobj.journal.Journal):
         self._meta = msgspec.structs.replace(self._meta, sequence=write.sequence)
         self._durable = write.last_index
         if not self._dirty:
-            self._trim()
+            self._trim_cache()
         exits.failpoint("journal.barrier.after")
 
     def sync(self) -> None:
@@ -330,14 +338,14 @@ class Journal(pysyncobj.journal.Journal):
         self._dirty = True
         self.barrier()
 
-    def keep(self, key: bytes, document: Callable[[], bytes]) -> None:
-        """Write this document with every barrier from now on, in its current version."""
-        self._kept[key] = document
+    def register_document(self, key: bytes, document: Callable[[], bytes]) -> None:
+        """Store the result of calling `document` under this key with every barrier from now on."""
+        self._documents[key] = document
 
-    def kept(self, key: bytes) -> bytes | None:
-        """The document written by the last barrier, or None. Stops the node if it is damaged."""
+    def read_document(self, key: bytes) -> bytes | None:
+        """Return the document that the last barrier stored under a key, or None. Stop the node if it is damaged."""
         raw = self._kv.get(Family.META, key)
-        return None if raw is None else _without_checksum(raw, key.decode())
+        return None if raw is None else _verify_and_strip_checksum(raw, key.decode())
 
     @property
     def durable_index(self) -> int:
@@ -363,16 +371,16 @@ class Journal(pysyncobj.journal.Journal):
         """The highest commit index ever seen, even if the core's own has moved back."""
         return self._commit
 
-    def reaches(self, applied: int) -> bool:
-        """Whether the log continues from a state that holds every entry up to `applied`."""
+    def continues_from(self, applied: int) -> bool:
+        """Return whether the log continues from a state that holds every entry up to `applied`."""
         return self.first_index <= max(applied, 1) <= max(self.last_index, 1)
 
-    def entry(self, index: int) -> Entry:
-        """The entry at `index`. Raises IndexError outside first..last."""
+    def entry(self, index: int) -> RaftEntry:
+        """Return the entry at `index`. Raise IndexError if the log does not hold it."""
         return self[index - self.first_index]
 
     def term_at(self, index: int) -> int | None:
-        """The term of the entry at `index`; None outside first..last."""
+        """Return the term of the entry at `index`, or None if the log does not hold it."""
         return self.entry(index)[2] if self.first_index <= index <= self.last_index and self._tail else None
 
     # --- the log as the core sees it ----------------------------------------------------------------------------------
@@ -381,7 +389,7 @@ class Journal(pysyncobj.journal.Journal):
         if self._tail and (idx != self.last_index + 1 or term < self.last_term):
             last = (self.last_index, self.last_term)
             exits.fatal(ExitCode.BUG, "an entry does not continue the log", last=last, entry=(idx, term))
-        self._append((command, idx, term))
+        self._append_to_cache((command, idx, term))
         _put_entry(self._batch, (command, idx, term))
         self._dirty = self._promises = True
 
@@ -390,13 +398,13 @@ class Journal(pysyncobj.journal.Journal):
         index = self.first_index + entryFrom
         if index <= self._commit:
             exits.fatal(ExitCode.DIVERGED, "the leader contradicts a committed entry", index=index, commit=self._commit)
-        self._forget(slice(entryFrom, None))
+        self._forget_sizes(slice(entryFrom, None))
         kept = index - self._tail[0][1]
         if kept > 0:
             self._tail_bytes -= sum(len(command) for command, _, _ in self._tail[kept:])
             del self._tail[kept:]
         else:
-            self._tail = self._read(max(self.first_index, index - SLICE_ENTRIES), index)
+            self._tail = self._read_from_disk(max(self.first_index, index - SLICE_ENTRIES), index)
             self._tail_bytes = sum(len(command) for command, _, _ in self._tail)
         self._batch.delete_range(Family.LOG, _KEY.pack(index), _END)
         self._durable = min(self._durable, index - 1)
@@ -405,57 +413,59 @@ class Journal(pysyncobj.journal.Journal):
         self._dirty = self._promises = True
 
     def deleteEntriesTo(self, entryTo: int) -> None:
-        """Drop the entries before this *position*, which the state already contains. One atomic range delete."""
+        """Drop the entries before this *position*, which the state already contains, with one atomic range deletion."""
         if entryTo <= 0:
             return
         index = self.first_index + entryTo
         self._first = self.entry(index)
-        self._forget(slice(0, entryTo))
-        held = max(0, index - self._tail[0][1])
-        self._tail_bytes -= sum(len(command) for command, _, _ in self._tail[:held])
-        del self._tail[:held]
+        self._forget_sizes(slice(0, entryTo))
+        offset = max(0, index - self._tail[0][1])
+        self._tail_bytes -= sum(len(command) for command, _, _ in self._tail[:offset])
+        del self._tail[:offset]
         self._batch.delete_range(Family.LOG, b"", _KEY.pack(index))
         self._dirty = True
 
     def cut_before(self, index: int) -> None:
-        """Drop the entries before `index`, whose state is safe. Durable with the next barrier."""
+        """Drop the entries before `index`, whose state is safe elsewhere. The next barrier makes this durable."""
         if index >= self._commit:
             exits.fatal(ExitCode.BUG, "the log would be cut at its end", index=index, commit=self._commit)
         self.deleteEntriesTo(index - self.first_index)
 
-    def first_within(self, size: int) -> int:
-        """The first index from which the commands of the log take at most `size` bytes together; at most the last
+    def first_index_within_size(self, size: int) -> int:
+        """Return the first index from which the rest of the log takes at most `size` bytes, but at most the last
         index."""
         after = accumulate(reversed(self._sizes))
         return self.last_index - max(0, sum(1 for _ in takewhile(lambda total: total <= size, after)) - 1)
 
     @property
     def size(self) -> int:
-        """The size of all commands in the log, bytes."""
+        """The total size of all commands in the log, in bytes."""
         return self._bytes
 
     def __len__(self) -> int:
         return self.last_index - self.first_index + 1 if self._tail else 0
 
     @overload
-    def __getitem__(self, item: int) -> Entry: ...
+    def __getitem__(self, item: int) -> RaftEntry: ...
     @overload
-    def __getitem__(self, item: slice) -> list[Entry]: ...
-    def __getitem__(self, item: int | slice) -> Entry | list[Entry]:
+    def __getitem__(self, item: slice) -> list[RaftEntry]: ...
+    def __getitem__(self, item: int | slice) -> RaftEntry | list[RaftEntry]:
         if isinstance(item, slice):
-            return self._slice(item)
+            return self._read_slice(item)
         if item == 0 and self._first:
             return self._first
         position = item if item >= 0 else len(self) + item
         if not 0 <= position < len(self):
             raise IndexError(f"no entry at position {item}: the log holds {self.first_index}..{self.last_index}")
         index = self.first_index + position
-        held = index - self._tail[0][1]
-        return self._tail[held] if held >= 0 else self._read(index, index + 1)[0]
+        offset = index - self._tail[0][1]
+        return self._tail[offset] if offset >= 0 else self._read_from_disk(index, index + 1)[0]
 
-    def _slice(self, positions: slice) -> list[Entry]:
-        """A bounded prefix of the slice. It has at least two entries if there are, since the core distinguishes one
-        from more."""
+    def _read_slice(self, positions: slice) -> list[RaftEntry]:
+        """Return the first entries of a slice of the log, limited in number and bytes.
+
+        It returns at least two entries if the slice has them, since the core distinguishes one from more.
+        """
         start, stop, _ = positions.indices(len(self))
         if start >= stop:
             return []
@@ -463,7 +473,7 @@ class Journal(pysyncobj.journal.Journal):
         fitting = sum(1 for _ in takewhile(lambda size: size <= SLICE_BYTES, sizes))
         first, end = self.first_index + start, self.first_index + min(stop, start + max(fitting, 2))
         in_memory = self._tail[0][1]
-        entries = self._read(first, min(end, in_memory)) if first < in_memory else []
+        entries = self._read_from_disk(first, min(end, in_memory)) if first < in_memory else []
         return entries + self._tail[max(0, first - in_memory) : max(0, end - in_memory)]  # may not be on disk yet
 
     # --- term, vote, commit -------------------------------------------------------------------------------------------
@@ -502,13 +512,13 @@ class Journal(pysyncobj.journal.Journal):
 
     @property
     def sequence(self) -> int:
-        """Number of the last synced batch with a promise."""
+        """The number of the last synced batch that held a promise: entries, a truncation, a term or a vote."""
         return self._meta.sequence
 
     # --- changes of members -------------------------------------------------------------------------------------------
 
-    def add_committed(self, entries: Sequence[Entry]) -> None:
-        """Store entries that another node has applied, in place of any that conflict. Durable when this returns."""
+    def add_committed(self, entries: Sequence[RaftEntry]) -> None:
+        """Store entries that another node has applied, in place of any that conflict, and sync them."""
         self.barrier()
         for command, index, term in entries:
             if self.term_at(index) == term:
@@ -518,8 +528,8 @@ class Journal(pysyncobj.journal.Journal):
         self._commit = max(self._commit, entries[-1][1])
         self._sync_from_term(self.last_term)
 
-    def enter(self, epoch: int, seal: int) -> None:
-        """Begin the configuration that the entry at `seal` names, in one synced batch.
+    def enter_configuration(self, epoch: int, seal: int) -> None:
+        """Start the configuration of members that the entry at the index `seal` names, in one synced batch.
 
         What the old members appended after the seal is dropped, even if they committed it: no node has applied it.
         """
@@ -534,8 +544,11 @@ class Journal(pysyncobj.journal.Journal):
             self.deleteEntriesFrom(index + 1 - self.first_index)
 
     def _sync_from_term(self, term: int) -> None:
-        """Sync, with at least this term. The batch is no promise to a peer and gets no number: a store that was rolled
-        back must not reach its lost number by catching up."""
+        """Sync the journal, after raising its term to at least `term`.
+
+        The batch is no promise to a peer and gets no number: a store that was rolled back must not reach its lost
+        number by catching up.
+        """
         if term > self._term:
             self._term, self._vote = term, None
         self._promises = False
@@ -549,13 +562,15 @@ class Journal(pysyncobj.journal.Journal):
         return self._meta.rejoining
 
     def end_rejoining(self) -> None:
-        """The members have accepted this store; durable when this returns."""
+        """Record durably that the members have accepted this store."""
         self._meta = msgspec.structs.replace(self._meta, rejoining=False)
         self.sync()
 
-    def must_hold(self, incarnation: str, sequence: int) -> None:
-        """A peer has seen this store sync batch `sequence`. If the batch is gone, record that for good and stop the
-        node."""
+    def check_not_rolled_back(self, incarnation: str, sequence: int) -> None:
+        """Stop the node if a peer has seen this store sync the batch `sequence`, and the store no longer has it.
+
+        The store is then marked as rolled back for good.
+        """
         if incarnation == self.incarnation.hex() and sequence > self.sequence:
             facts = {"store": self.sequence, "seen": sequence, "next": REJOIN}
             self._meta = msgspec.structs.replace(self._meta, rolled_back=True)
@@ -564,7 +579,7 @@ class Journal(pysyncobj.journal.Journal):
 
     # --- memory -------------------------------------------------------------------------------------------------------
 
-    def _append(self, entry: Entry) -> None:
+    def _append_to_cache(self, entry: RaftEntry) -> None:
         if self._first is None:
             self._first = entry
         self._tail.append(entry)
@@ -572,27 +587,27 @@ class Journal(pysyncobj.journal.Journal):
         self._sizes.append(len(entry[0]))
         self._bytes += len(entry[0])
 
-    def _forget(self, positions: slice) -> None:
+    def _forget_sizes(self, positions: slice) -> None:
         self._bytes -= sum(self._sizes[positions])
         del self._sizes[positions]
 
-    def _trim(self) -> None:
+    def _trim_cache(self) -> None:
         """Drop the oldest entries from memory, a quarter at a time. They must be on disk."""
         while len(self._tail) > self._memory_entries or self._tail_bytes > MEMORY_BYTES:
             dropped = max(1, len(self._tail) // 4)
             self._tail_bytes -= sum(len(command) for command, _, _ in self._tail[:dropped])
             del self._tail[:dropped]
 
-    def _read(self, first: int, end: int) -> list[Entry]:
-        """Entries first..end-1 from disk."""
-        found = self._kv.iterate(Family.LOG, _KEY.pack(first), _KEY.pack(end))
-        entries = [_decode_entry(key, value) for key, value in found]
+    def _read_from_disk(self, first: int, end: int) -> list[RaftEntry]:
+        """Read the entries from `first` to `end` - 1 from disk. Stop the node if some are missing."""
+        rows = self._kv.iterate(Family.LOG, _KEY.pack(first), _KEY.pack(end))
+        entries = [_decode_entry(key, value) for key, value in rows]
         if [index for _, index, _ in entries] != list(range(first, end)):
             exits.fatal(ExitCode.DAMAGED, "entries are missing from the log", first=first, end=end)
         return entries
 
 
-def _check_witness(mark: Mark | None, meta: Meta) -> None:
+def _check_witness(mark: SyncMark | None, meta: JournalMeta) -> None:
     facts = {"store": meta.sequence, "witness": mark.sequence if mark else None, "next": RUNBOOK}
     if mark is None:
         exits.fatal(ExitCode.DAMAGED, "the witness beside the store is missing or unreadable", **facts)
@@ -609,48 +624,51 @@ def check_row(family: Family, key: bytes, row: bytes) -> None:
         Corrupt: it fails its checksum; the text names both checksums.
     """
     if family is Family.LOG:
-        (index,), (_, stored) = _KEY.unpack(key), _head_of(row)
-        found, what = _entry_checksum(key, row), f"log entry {index}"
+        (index,), (_, stored) = _KEY.unpack(key), _unpack_header(row)
+        computed, what = _entry_checksum(key, row), f"log entry {index}"
     else:
-        stored, found, what = int.from_bytes(row[:4]), zlib.crc32(row[4:]), f"the document {key.decode()!r}"
-    if found != stored:
-        raise Corrupt(f"{what} fails its checksum: stored with {stored:08x}, its content has {found:08x}")
+        stored, computed, what = int.from_bytes(row[:4]), zlib.crc32(row[4:]), f"the document {key.decode()!r}"
+    if computed != stored:
+        raise Corrupt(f"{what} fails its checksum: stored with {stored:08x}, its content has {computed:08x}")
 
 
-def _head_of(row: bytes) -> tuple[int, int]:
-    """Term and checksum of an entry's row. Of a row that was cut short, a checksum that no content has."""
+def _unpack_header(row: bytes) -> tuple[int, int]:
+    """Return the term and the checksum in an entry's row. A truncated row gets a checksum that never matches."""
     return _HEAD.unpack_from(row) if len(row) >= _HEAD.size else (0, -1)
 
 
 def _entry_checksum(key: bytes, row: bytes) -> int:
-    (index,), (term, _) = _KEY.unpack(key), _head_of(row)
+    (index,), (term, _) = _KEY.unpack(key), _unpack_header(row)
     return _checksum(index, term, row[_HEAD.size :])
 
 
-def _encode_meta(meta: Meta) -> bytes:
-    return _with_checksum(msgspec.msgpack.encode(meta))
+def _encode_meta(meta: JournalMeta) -> bytes:
+    return _add_checksum(msgspec.msgpack.encode(meta))
 
 
-def decode_meta(raw: bytes | None) -> Meta:
-    """Decode what is stored beside the log. Stops the node (DAMAGED) if it is missing or fails its checksum."""
+def decode_meta(raw: bytes | None) -> JournalMeta:
+    """Decode the term, vote and other Raft state. Stop the node (DAMAGED) if it is missing or fails its checksum."""
     if raw is None:
         exits.fatal(ExitCode.DAMAGED, "the store holds no term and vote", next=RUNBOOK)
-    return msgspec.msgpack.decode(_without_checksum(raw, "term and vote"), type=Meta)
+    return msgspec.msgpack.decode(_verify_and_strip_checksum(raw, "term and vote"), type=JournalMeta)
 
 
-def _with_checksum(body: bytes) -> bytes:
+def _add_checksum(body: bytes) -> bytes:
     return zlib.crc32(body).to_bytes(4) + body
 
 
-def _without_checksum(raw: bytes, what: str) -> bytes:
+def _verify_and_strip_checksum(raw: bytes, what: str) -> bytes:
     if zlib.crc32(raw[4:]).to_bytes(4) != raw[:4]:
         exits.fatal(ExitCode.DAMAGED, f"{what}: the checksum fails", next=RUNBOOK)
     return raw[4:]
 
 
-def _replace_node_meta(batch: Batch, ours: KeyValue, theirs: KeyValue) -> None:
-    """Take over from a peer only those documents that all nodes share. Drop the mark that this node's state had
-    diverged: that state is replaced."""
+def _replace_node_meta(batch: KeyValueBatch, ours: KeyValue, theirs: KeyValue) -> None:
+    """Add to the batch what replaces a peer's private documents in META by this node's.
+
+    Only the documents that all nodes share stay the peer's. The mark that this node's state had diverged is dropped,
+    since that state is replaced.
+    """
     for key, _ in theirs.iterate(Family.META):
         if key not in layout.SHARED_META:
             batch.delete(Family.META, key)
@@ -659,16 +677,16 @@ def _replace_node_meta(batch: Batch, ours: KeyValue, theirs: KeyValue) -> None:
             batch.put(Family.META, key, value)
 
 
-def _epoch_in(kv: KeyValue) -> int:
+def _read_epoch(kv: KeyValue) -> int:
     raw = kv.get(Family.META, layout.EPOCH)
-    return 1 if raw is None else layout.number_of(_without_checksum(raw, "the epoch"))
+    return 1 if raw is None else layout.decode_number(_verify_and_strip_checksum(raw, "the epoch"))
 
 
-def _put_epoch(batch: Batch, epoch: int) -> None:
-    batch.put(Family.META, layout.EPOCH, _with_checksum(layout.number(epoch)))
+def _put_epoch(batch: KeyValueBatch, epoch: int) -> None:
+    batch.put(Family.META, layout.EPOCH, _add_checksum(layout.encode_number(epoch)))
 
 
-def _put_entry(batch: Batch, entry: Entry) -> None:
+def _put_entry(batch: KeyValueBatch, entry: RaftEntry) -> None:
     command, index, term = entry
     batch.put(Family.LOG, _KEY.pack(index), _HEAD.pack(term, _checksum(index, term, command)) + command)
 
@@ -677,9 +695,9 @@ def _checksum(index: int, term: int, command: bytes) -> int:
     return zlib.crc32(command, zlib.crc32(struct.pack(">QQ", index, term)))
 
 
-def _decode_entry(key: bytes, value: bytes) -> Entry:
+def _decode_entry(key: bytes, value: bytes) -> RaftEntry:
     (index,) = _KEY.unpack(key)
-    term, crc = _head_of(value)
+    term, crc = _unpack_header(value)
     command = value[_HEAD.size :]
     if _entry_checksum(key, value) != crc:
         exits.fatal(ExitCode.DAMAGED, "a log entry fails its checksum", index=index, next=RUNBOOK)

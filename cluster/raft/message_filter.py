@@ -1,10 +1,10 @@
 """Checks every Raft message on its way to the core and on its way out.
 
-PySyncObj's handlers are correct about terms, votes and commits, but careless about the rest. The guard adds these
+PySyncObj's handlers are correct about terms, votes and commits, but careless about the rest. The filter adds these
 rules, each of which prevents a loss:
 
-* **Append only what extends or conflicts** (`without_known_entries`). The library cuts its log at every append that
-  does not start at its end, conflict or not, and so forgets entries it has acknowledged. The guard first removes the
+* **Append only what extends or conflicts** (`strip_known_entries`). The library cuts its log at every append that does
+  not start at its end, conflict or not, and so forgets entries it has acknowledged. The filter first removes the
   entries that the log already has (Raft §5.3, steps 3 and 4 of AppendEntries). The acknowledgement names the last entry
   that the leader's message covers, not the end of the log.
 * **Replies carry their term.** The library's replies do not, so a reply delayed across two elections would count in the
@@ -21,10 +21,10 @@ rules, each of which prevents a loss:
   sender does not count as heard. So a leader with a fast clock cannot commit, and is replaced.
 * **One leader per term**, or the node stops: the proof of everything else depends on it.
 
-The guard has a message of its own, `stale_term {t}`. It adds `t` (term) to `next_node_idx`, `b` (number of the last
-synced promise) to every message that makes one, and `seen` (the members' stores) to `append_entries`. `wire.check`
-has already checked the form of a message; the guard judges whether its content is plausible now. It stores nothing on
-disk and never calls the state machine.
+The filter has a message of its own, `stale_term {t}`. It adds `t` (term) to `next_node_idx`, `b` (number of the last
+synced promise) to every message that makes one, and `seen` (the members' stores) to `append_entries`.
+`wire.check_message` has already checked the form of a message; the filter judges whether its content is plausible now.
+It stores nothing on disk and never calls the state machine.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NoReturn
 
-from cluster.raft.elections import Elections
+from cluster.raft.elections import PreVote
 from cluster.raft.journal import Journal
 from cluster.raft.replica import Replica, Role, Timing, payload_of
-from cluster.raft.skew import Skew
-from cluster.raft.slow_disk import Stall
-from cluster.raft.store_identities import Known, Members, Seen
-from cluster.raft.wire import Message
+from cluster.raft.skew import ClockSkew
+from cluster.raft.slow_disk import DiskStall
+from cluster.raft.store_identities import KnownStore, PeerStores, StoreReport
+from cluster.raft.wire import RaftMessage
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock
 from cluster.runtime.exits import ExitCode
@@ -53,12 +53,12 @@ ELECTIONS = frozenset({"request_vote", "response_vote", "pv", "pv_ok", "timeout_
 """Messages that only members with accepted stores may exchange."""
 
 
-class Refused(Exception):
-    """A peer sent something that no correct member sends. Its link must be closed."""
+class InvalidPeerMessage(Exception):
+    """Raised when a peer sent something that no correct member sends. Its link must be closed."""
 
 
-class Guard:
-    """Filters one node's messages. `out` and `inp` return the message to pass on, or None to drop it."""
+class MessageFilter:
+    """Checks and amends the Raft messages that one node sends and receives, and drops those that are unsafe."""
 
     def __init__(
         self,
@@ -67,131 +67,140 @@ class Guard:
         *,
         me: str,
         peers: Sequence[str],
-        members: Members,
-        raw: Callable[[str, Message], bool],
+        members: PeerStores,
+        send_raw: Callable[[str, RaftMessage], bool],
         stamp_of: Callable[[bytes], int],
         latest_stamp: Callable[[int], int],
-        skew: Skew,
-        stall: Stall,
+        skew: ClockSkew,
+        stall: DiskStall,
         clock: Clock,
         entropy: Entropy,
         timing: Timing,
     ) -> None:
-        """`raw(peer, message)` sends without this filter; `stamp_of(payload)` reads an entry's stamp in microseconds;
-        `latest_stamp(newest)` is the latest that may follow a committed entry with the stamp `newest`."""
-        self._core, self._journal, self._me, self._raw = core, journal, me, raw
+        """Create the filter.
+
+        `send_raw(peer, message)` sends without this filter. `stamp_of(payload)` reads an entry's timestamp in
+        microseconds. `latest_stamp(newest)` is the latest timestamp that may follow a committed entry with the
+        timestamp `newest`.
+        """
+        self._core, self._journal, self._me, self._send_raw = core, journal, me, send_raw
         self._members, self._latest_stamp = members, latest_stamp
         self._stamp_of = stamp_of
         self._stall = stall
-        self.elections = Elections(
-            core, journal, peers=peers, raw=raw, skew=skew, clock=clock, entropy=entropy, timing=timing
+        self.elections = PreVote(
+            core, journal, peers=peers, send_raw=send_raw, skew=skew, clock=clock, entropy=entropy, timing=timing
         )
         self.leader_commit = 0
         """The commit index that the leader reported last."""
         self._leader_of_term = (0, "")
-        self._vouched: int | None = None
+        self._covered_index: int | None = None
         self._ahead: tuple[int, int, int] | None = None
         self._voters: tuple[int, set[str]] = (0, set())
-        self._inbound: dict[str, Callable[[str, Message], Message | None]] = {
-            "append_entries": self._append_entries,
-            "next_node_idx": self._next_node_idx,
-            "request_vote": self._request_vote,
-            "response_vote": self._response_vote,
-            "timeout_now": self._timeout_now,
-            "stale_term": self._stale_term,
-            "pv": self.elections.on_question,
-            "pv_ok": self.elections.on_agreement,
+        self._inbound: dict[str, Callable[[str, RaftMessage], RaftMessage | None]] = {
+            "append_entries": self._filter_append_entries,
+            "next_node_idx": self._filter_append_response,
+            "request_vote": self._filter_vote_request,
+            "response_vote": self._filter_vote_response,
+            "timeout_now": self._filter_timeout_now,
+            "stale_term": self._filter_stale_term,
+            "pv": self.elections.on_pre_vote_request,
+            "pv_ok": self.elections.on_pre_vote_granted,
         }
 
     # --- out ----------------------------------------------------------------------------------------------------------
 
-    def out(self, peer: str, message: Message) -> Message | None:
-        """The core's message as it may be sent; None if it must not be."""
+    def filter_outbound(self, peer: str, message: RaftMessage) -> RaftMessage | None:
+        """Return the core's message in the form in which it may be sent, or None if it must not be sent now."""
         match message["type"]:
             case "append_entries":
                 self._leader_of_term = (message["term"], self._me)
-                return message | {"seen": self.seen()}
+                return message | {"seen": self.known_stores()}
             case "timeout_now":
                 return message
             case "request_vote" | "response_vote":
-                return self._stall.once_durable(peer, message)
+                return self._stall.send_when_durable(peer, message)
             case "next_node_idx":
-                return self._stall.once_durable(peer, self._reply(message))
+                return self._stall.send_when_durable(peer, self._amend_append_response(message))
             case "apply_command":
                 self._core.refuse_forward(message)
                 return None
             case unknown:
                 exits.fatal(ExitCode.BUG, "the core sent a message type that is not allowed", type=unknown, peer=peer)
 
-    def _reply(self, message: Message) -> Message:
+    def _amend_append_response(self, message: RaftMessage) -> RaftMessage:
         stamped = message | {"t": self._core.raftCurrentTerm}
-        if message["success"] and self._vouched is not None:
-            stamped["next_node_idx"] = self._vouched + 1
+        if message["success"] and self._covered_index is not None:
+            stamped["next_node_idx"] = self._covered_index + 1
         if self._journal.rejoining:
             stamped |= {"success": False, "reset": True}  # asks for the rest, without counting this copy
         return stamped
 
-    def seen(self) -> Seen:
-        """What this node knows about every member's store, including its own."""
-        return self._members.seen(self._me, Known(self._journal.incarnation.hex(), self._journal.sequence))
+    def known_stores(self) -> StoreReport:
+        """Return what this node knows about every member's store, including its own."""
+        return self._members.build_report(self._me, KnownStore(self._journal.incarnation.hex(), self._journal.sequence))
 
     # --- in -----------------------------------------------------------------------------------------------------------
 
-    def inp(self, peer: str, message: Message) -> Message | None:
-        """A peer's message as the core may see it; None if the core does not need it. Raises Refused."""
+    def filter_inbound(self, peer: str, message: RaftMessage) -> RaftMessage | None:
+        """Return a peer's message in the form that the core may see, or None if the core does not need it.
+
+        Raise InvalidPeerMessage if no correct member would send it.
+        """
         handler = self._inbound.get(message["type"])
         if handler is None:
-            raise Refused(f"{message['type']} is not a message between members")
+            raise InvalidPeerMessage(f"{message['type']} is not a message between members")
         term = message["term"] if "term" in message else message.get("t", 0)
         if term > self._core.raftCurrentTerm + TERM_JUMP_MAX:
-            raise Refused(f"term {term} is too far ahead of ours, {self._core.raftCurrentTerm}")
-        self._note_stores(peer, message)
-        if message["type"] in ELECTIONS and (self._journal.rejoining or not self._members.counts(peer)):
+            raise InvalidPeerMessage(f"term {term} is too far ahead of ours, {self._core.raftCurrentTerm}")
+        self._record_store_reports(peer, message)
+        if message["type"] in ELECTIONS and (self._journal.rejoining or not self._members.has_accepted_store(peer)):
             return None
         return handler(peer, message)
 
-    def _note_stores(self, peer: str, message: Message) -> None:
+    def _record_store_reports(self, peer: str, message: RaftMessage) -> None:
         """Record what the message says about its sender's store and the other members' stores."""
-        self.hear(peer, message.get("seen", {}))
-        linked = self._members.linked(peer)
+        self.merge_known_stores(peer, message.get("seen", {}))
+        linked = self._members.linked_store(peer)
         if linked is None or "b" not in message:
             return
         # Compare only with what came over this link, which keeps its order. Reports from others may have overtaken this
         # message. A store that has lost data since then shows it in its next hello.
         if message["b"] < linked.sequence:
-            raise Refused(f"its store has lost {linked.sequence - message['b']} synced promises")
+            raise InvalidPeerMessage(f"its store has lost {linked.sequence - message['b']} synced promises")
         linked.sequence = message["b"]
-        self._members.note(peer, linked.incarnation, message["b"])
+        self._members.record_sequence(peer, linked.incarnation, message["b"])
 
-    def hear(self, peer: str, seen: Seen) -> None:
-        """Record what a peer knows about every member's store. Stops this node if the peer has seen more of our store
-        than it holds."""
-        self._journal.must_hold(*seen.get(self._me, ("", 0)))
-        if self._members.hear(peer, seen):
+    def merge_known_stores(self, peer: str, seen: StoreReport) -> None:
+        """Record what a peer knows about every member's store.
+
+        Stop this node if the peer has seen more of this node's store than it holds.
+        """
+        self._journal.check_not_rolled_back(*seen.get(self._me, ("", 0)))
+        if self._members.merge_report(peer, seen):
             self._journal.sync()
 
-    def _append_entries(self, peer: str, message: Message) -> Message | None:
+    def _filter_append_entries(self, peer: str, message: RaftMessage) -> RaftMessage | None:
         if "prevLogIdx" not in message or "transmission" in message:
-            raise Refused("an append without an anchor, or in chunks")
+            raise InvalidPeerMessage("an append without an anchor, or in chunks")
         if message["term"] < self._core.raftCurrentTerm:
-            self._raw(peer, {"type": "stale_term", "t": self._core.raftCurrentTerm})
+            self._send_raw(peer, {"type": "stale_term", "t": self._core.raftCurrentTerm})
             return None
         self._check_one_leader(peer, message["term"])
-        if self._is_ahead(message):
+        if self._is_stamped_too_far_ahead(message):
             return None
-        self.elections.on_leader()
+        self.elections.on_leader_contact()
         self.leader_commit = message["commit_index"]
-        message, self._vouched = without_known_entries(self._journal, message)
+        message, self._covered_index = strip_known_entries(self._journal, message)
         return message
 
     def _check_one_leader(self, peer: str, term: int) -> None:
-        known_term, known = self._leader_of_term
-        if term == known_term and peer != known:
-            exits.fatal(ExitCode.DIVERGED, "two leaders in one term", term=term, leaders=[known, peer])
+        known_term, known_leader = self._leader_of_term
+        if term == known_term and peer != known_leader:
+            exits.fatal(ExitCode.DIVERGED, "two leaders in one term", term=term, leaders=[known_leader, peer])
         self._leader_of_term = (term, peer)
 
-    def _is_ahead(self, message: Message) -> bool:
-        """Whether an append comes from a leader whose clock runs too far ahead of ours.
+    def _is_stamped_too_far_ahead(self, message: RaftMessage) -> bool:
+        """Return whether an append comes from a leader whose clock runs too far ahead of ours.
 
         Committed entries are accepted whatever their stamp. The others are accepted once our clock has caught up.
         """
@@ -203,7 +212,7 @@ class Guard:
         self._ahead = None
         for command, index, term in message["entries"]:
             payload = payload_of(command)
-            if payload is None or self._journal.term_at(index) == term or (stamp := self._stamp_in(payload)) <= limit:
+            if payload is None or self._journal.term_at(index) == term or (stamp := self._read_stamp(payload)) <= limit:
                 continue
             if index > message["commit_index"]:
                 self._ahead = (message["term"], index, stamp)
@@ -211,29 +220,30 @@ class Guard:
             limit = self._latest_stamp(stamp)
         return False
 
-    def _stamp_in(self, payload: bytes) -> int:
+    def _read_stamp(self, payload: bytes) -> int:
         try:
             return self._stamp_of(payload)
         except Corrupt as error:
-            raise Refused(str(error)) from None
+            raise InvalidPeerMessage(str(error)) from None
 
-    def _next_node_idx(self, peer: str, message: Message) -> Message | None:
+    def _filter_append_response(self, peer: str, message: RaftMessage) -> RaftMessage | None:
         if message["t"] != self._core.raftCurrentTerm or not self._core.is_leader():
             return None
         if message["success"] and message["next_node_idx"] > self._journal.last_index + 1:
-            raise Refused(f"it acknowledges {message['next_node_idx'] - 1}; our log ends at {self._journal.last_index}")
-        self._core.answered(peer, message["next_node_idx"], message["reset"])
-        if not self._members.counts(peer):
-            self._core.move_on(peer, message["next_node_idx"])
+            raise InvalidPeerMessage(
+                f"it acknowledges {message['next_node_idx'] - 1}; our log ends at {self._journal.last_index}"
+            )
+        self._core.on_append_response(peer, message["next_node_idx"], message["reset"])
+        if not self._members.has_accepted_store(peer):
+            self._core.set_next_index(peer, message["next_node_idx"])
             return None
         return message
 
-    def _request_vote(self, peer: str, message: Message) -> Message:
-        """Pass it on unchanged: the library's rule for granting votes is correct, and the vote is durable before it
-        leaves."""
+    def _filter_vote_request(self, peer: str, message: RaftMessage) -> RaftMessage:
+        """Pass a vote request on unchanged, because the library's rule for granting votes is correct."""
         return message
 
-    def _response_vote(self, peer: str, message: Message) -> Message | None:
+    def _filter_vote_response(self, peer: str, message: RaftMessage) -> RaftMessage | None:
         term = self._core.raftCurrentTerm
         if message["term"] != term or self._core.role() is not Role.CANDIDATE:
             return None
@@ -243,21 +253,21 @@ class Guard:
         self._voters = (voted_in, voters | {peer})
         return message
 
-    def _timeout_now(self, peer: str, message: Message) -> Message | None:
+    def _filter_timeout_now(self, peer: str, message: RaftMessage) -> RaftMessage | None:
         if message["term"] != self._core.raftCurrentTerm or peer != self._core.leader_id():
             return None
-        self.elections.on_take_over()
+        self.elections.on_timeout_now()
         return message
 
-    def _stale_term(self, peer: str, message: Message) -> Message | None:
+    def _filter_stale_term(self, peer: str, message: RaftMessage) -> RaftMessage | None:
         if message["t"] <= self._core.raftCurrentTerm:
             return None
         # A request for a vote that can never be granted: the core only adopts the term and steps down.
         return {"type": "request_vote", "term": message["t"], "last_log_index": 0, "last_log_term": -1}
 
 
-def without_known_entries(journal: Journal, append: Message) -> tuple[Message, int | None]:
-    """Remove the entries that this log already holds from an append. Returns the append and the last index it covers.
+def strip_known_entries(journal: Journal, append: RaftMessage) -> tuple[RaftMessage, int | None]:
+    """Remove the entries that this log already holds from an append. Return the append and the last index it covers.
 
     What remains either extends the log or starts with a real conflict. So the library's cut (everything after the
     anchor) removes only entries that the leader's log is known not to have. The commit index is limited to the covered
@@ -275,7 +285,7 @@ def without_known_entries(journal: Journal, append: Message) -> tuple[Message, i
         if journal.term_at(index) != term:
             break
         if journal.entry(index)[0] != command:
-            _diverged(index, term)
+            _exit_on_conflicting_entry(index, term)
         known += 1
     covered = anchor + len(entries)
     # Nothing new: anchor at the end of our log, or the library would cut entries that do not conflict.
@@ -288,5 +298,5 @@ def without_known_entries(journal: Journal, append: Message) -> tuple[Message, i
     }, covered
 
 
-def _diverged(index: int, term: int) -> NoReturn:
+def _exit_on_conflicting_entry(index: int, term: int) -> NoReturn:
     exits.fatal(ExitCode.DIVERGED, "the leader's entry differs from ours of the same index and term", at=(index, term))

@@ -1,11 +1,11 @@
-"""The module globals of PySyncObj that we replace.
+"""Replaces some module globals of PySyncObj, and checks the library's version.
 
-The library has no parameter for its clock, its poller or a journal object, and the guard needs some of its private
-attributes. So this package relies on private names of exactly one release, and refuses any other at import: a release
-that renames an attribute could otherwise switch off a safety rule without an error.
+The library has no parameter for its clock, its poller or a journal object, and the message filter needs some of its
+private attributes. So this package relies on private names of exactly one release, and refuses any other at import: a
+release that renames an attribute could otherwise switch off a safety rule without an error.
 
-`install` also disables pickle in the library, which uses it for its log, its snapshots and its wire format. If some
-code path still calls it, the process ends instead of running code from outside.
+`patch_library` also disables pickle in the library, which uses it for its log, its snapshots and its wire format. If
+some code path still calls it, the process ends instead of running code from outside.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ if VERSION != PINNED:
 socket.inet_ntop = _socket.inet_ntop  # importing the library replaces it by one that works only on Windows
 
 
-def install(clock: Clock) -> None:
+def patch_library(clock: Clock) -> None:
     """Replace the library's module globals, for the whole process. Nodes in one process share one monotonic clock."""
     replacements: dict[str, object] = {
-        "createJournal": _given_journal,
+        "createJournal": _use_given_journal,
         "createPoller": _NoPoller,
         "PIPE_NOTIFIER_ENABLED": False,
         "monotonicTime": clock.monotonic,
@@ -48,7 +48,7 @@ def install(clock: Clock) -> None:
     vars(serializer)["pickle"] = replacements["pickle"]
 
 
-def _given_journal(journal: Journal) -> Journal:
+def _use_given_journal(journal: Journal) -> Journal:
     """Return our journal object, which `SyncObjConf.journalFile` carries instead of a file name."""
     return journal
 

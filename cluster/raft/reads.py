@@ -1,4 +1,4 @@
-"""``Reads``: linearizable reads on any node, without a log entry (Raft dissertation §6.4, "ReadIndex").
+"""Provides linearizable reads on any node, without a log entry (Raft dissertation §6.4, "ReadIndex").
 
 A leader may answer from its state only if it still leads, which it cannot know by itself. So it notes its commit index
 and asks the members whether they know a newer term (`ri {id, t}`; they answer `ri_ok {id, t}` only while the terms are
@@ -24,38 +24,37 @@ from typing import Any
 
 from cluster.raft.journal import Journal
 from cluster.raft.replica import Replica, Timing
-from cluster.raft.store_identities import Members
-from cluster.raft.wire import Message
+from cluster.raft.store_identities import PeerStores
+from cluster.raft.wire import RaftMessage
 from cluster.runtime.clock import Clock, Handle
 
 
-class Unavailable(Exception):
-    """The read cannot be answered as asked. It changed nothing, so it is safe to ask again, here or on another node."""
+class ReadUnavailable(Exception):
+    """Raised when a read cannot be answered as asked. It changed nothing, so it is safe to retry on any node."""
 
 
-class NotLeader(Unavailable):
-    """This node does not lead, or stopped leading while the question was open."""
+class NotLeader(ReadUnavailable):
+    """Raised when this node is not the leader or cannot reach one, or when leadership changed during the read."""
 
 
-class NoQuorum(Unavailable):
-    """The deadline passed before a majority confirmed the leader, or before this node had applied the confirmed
-    index."""
+class NoQuorum(ReadUnavailable):
+    """Raised when the deadline passed before a majority confirmed the leader, or before the index was applied here."""
 
 
-Answer = Callable[[int | Unavailable], None]
+ReadCallback = Callable[[int | ReadUnavailable], None]
 """Called once, with the index or the refusal."""
 
 
 @dataclass(eq=False, slots=True)
-class Read:
-    """One read that waits for its index."""
+class PendingRead:
+    """A linearizable read that waits for its read index."""
 
-    answer: Answer
+    answer: ReadCallback
     timer: Handle
     is_over: bool = False
 
-    def settle(self, outcome: int | Unavailable) -> None:
-        """Answer it, unless that has happened."""
+    def resolve(self, outcome: int | ReadUnavailable) -> None:
+        """Call the read's callback with its index or its refusal, unless it has been called already."""
         if not self.is_over:
             self.is_over = True
             self.timer.cancel()
@@ -63,19 +62,19 @@ class Read:
 
 
 @dataclass(slots=True)
-class Round:
-    """One question of the leader to the members, for all `reads`."""
+class ConfirmationRound:
+    """One round in which the leader asks the members to confirm its term, on behalf of all `reads`."""
 
     id: int
     term: int
     index: int
-    reads: list[Read]
+    reads: list[PendingRead]
     sent_at: float = 0.0
     confirmed: set[str] = field(default_factory=set)
 
 
-class Reads:
-    """The reads of one node.
+class LinearizableReads:
+    """Obtains read indexes for one node's linearizable reads, and waits until they are applied.
 
     Args:
         leader: returns the member that this node believes to be the leader.
@@ -90,56 +89,56 @@ class Reads:
         *,
         me: str,
         peers: Sequence[str],
-        members: Members,
+        members: PeerStores,
         leader: Callable[[], str | None],
-        raw: Callable[[str, Message], bool],
-        kick: Callable[[], None],
+        send_raw: Callable[[str, RaftMessage], bool],
+        request_tick: Callable[[], None],
         clock: Clock,
         timing: Timing,
     ) -> None:
         self._core, self._journal, self._me, self._peers = core, journal, me, tuple(peers)
-        self._members, self._leader, self._raw, self._kick = members, leader, raw, kick
+        self._members, self._leader, self._send_raw, self._request_tick = members, leader, send_raw, request_tick
         self._clock, self._timing = clock, timing
-        self._waiting: list[Read] = []
+        self._waiting: list[PendingRead] = []
         """On the leader: the reads for the next round."""
-        self._round: Round | None = None
-        self._unasked: list[Read] = []
+        self._round: ConfirmationRound | None = None
+        self._unasked: list[PendingRead] = []
         """On a follower: the reads for the next question to the leader."""
-        self._asked: dict[int, tuple[str, list[Read]]] = {}
+        self._asked: dict[int, tuple[str, list[PendingRead]]] = {}
         """On a follower: the open questions by number, each with the leader that was asked and the reads that wait."""
         self._unapplied: list[tuple[int, int, asyncio.Future[None]]] = []
         self._ids = itertools.count(1)
         self._closed: str | None = None
         """Why every read is refused, if it is."""
-        self.handlers: dict[str, Callable[[str, Message], None]] = {
-            "ri": self._on_question,
-            "ri_ok": self._on_answer,
+        self.handlers: dict[str, Callable[[str, RaftMessage], None]] = {
+            "ri": self._on_confirmation_request,
+            "ri_ok": self._on_confirmation,
             "index_query": self._on_index_query,
             "index_answer": self._on_index_answer,
         }
 
-    async def confirm(self, deadline: float) -> int:
-        """The index for a linearizable read, already applied here when this returns. On the leader only.
+    async def confirm_leadership(self, deadline: float) -> int:
+        """Confirm that this node is the leader, and return the read index once it is applied here.
 
-        `deadline` is in monotonic seconds. Raises NotLeader, NoQuorum.
+        `deadline` is in monotonic seconds. Raise NotLeader if this node does not lead, and NoQuorum at the deadline.
         """
         if not self._core.is_leader():
             raise NotLeader(f"{self._me} is not the leader; it knows this leader: {self._leader()}")
         answered: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-        self.ask(partial(_set, answered), deadline)
+        self.request_read_index(partial(_resolve_future, answered), deadline)
         index = await answered
         await self.wait_applied(index, deadline)
         return index
 
     async def catch_up(self, deadline: float) -> int:
-        """As `confirm`, on any node: a follower asks the leader, and asks again if leadership moves.
+        """Wait until this node has applied everything that was committed before the call, and return the read index.
 
-        When it returns, everything committed before the call is applied here. Raises NotLeader if no leader could be
-        asked before `deadline`, and NoQuorum if no leader could confirm itself or this node is too far behind.
+        A follower asks the leader, and asks again if leadership moves. Raise NotLeader if no leader could be asked
+        before `deadline`, and NoQuorum if no leader could confirm itself or this node is too far behind.
         """
         while True:
             answered: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-            self.ask(partial(_set, answered), deadline)
+            self.request_read_index(partial(_resolve_future, answered), deadline)
             try:
                 index = await answered
             except NotLeader:
@@ -150,19 +149,25 @@ class Reads:
                 await self.wait_applied(index, deadline)
                 return index
 
-    def ask(self, answer: Answer, deadline: float) -> None:
-        """Ask for the index of a linearizable read, on any node. `answer` gets it, or a refusal after which `catch_up`
-        may still succeed. Until that index is applied here, the state is too old."""
+    def request_read_index(self, answer: ReadCallback, deadline: float) -> None:
+        """Request the index for a linearizable read, on any node.
+
+        `answer` gets the index, or a refusal after which `catch_up` may still succeed. Until that index is applied
+        here, the state is too old for the read.
+        """
         if self._closed:
             answer(NotLeader(self._closed))
         elif self._core.is_leader():
-            self._wait_for_round(answer, deadline)
-            self._kick()
+            self._queue_for_round(answer, deadline)
+            self._request_tick()
         else:
-            self._wait_for_question(answer, deadline)
+            self._queue_for_leader(answer, deadline)
 
     async def wait_applied(self, index: int, deadline: float) -> None:
-        """Return once `index` is applied here. Raises NoQuorum at `deadline` (monotonic seconds), NotLeader."""
+        """Wait until `index` is applied here.
+
+        Raise NoQuorum at `deadline` (monotonic seconds), or NotLeader if closed.
+        """
         if self._closed:
             raise NotLeader(self._closed)
         if self._core.raftLastApplied >= index:
@@ -171,7 +176,7 @@ class Reads:
         wait = (index, next(self._ids), applied)
         heapq.heappush(self._unapplied, wait)
         late = NoQuorum(f"index {index} was not applied here in time")
-        timer = self._clock.call_later(deadline - self._clock.monotonic(), lambda: _set(applied, late))
+        timer = self._clock.call_later(deadline - self._clock.monotonic(), lambda: _resolve_future(applied, late))
         try:
             await applied
         finally:
@@ -181,137 +186,136 @@ class Reads:
                 heapq.heapify(self._unapplied)
 
     def tick(self) -> None:
-        """Open the next round, or repeat the open round's questions to peers that have not answered. Release the reads
-        whose index is applied."""
+        """Open the next confirmation round or repeat the open one, and release the reads whose index is applied."""
         current = self._round
         if not self._core.is_leader() or (current and current.term != self._core.raftCurrentTerm):
-            self._refuse_own(NotLeader("leadership changed hands while the read waited"))
+            self._refuse_leader_reads(NotLeader("leadership changed hands while the read waited"))
         elif current is not None:
             if all(read.is_over for read in current.reads):
                 self._round = None
             elif self._clock.monotonic() - current.sent_at >= 2 * self._timing.heartbeat:
-                self._send_questions(current)
+                self._request_confirmations(current)
         elif self._waiting and self._journal.term_at(self._core.raftCommitIndex) == self._core.raftCurrentTerm:
             self._open_round()
         while self._unapplied and self._unapplied[0][0] <= self._core.raftLastApplied:
-            _set(heapq.heappop(self._unapplied)[2], None)
+            _resolve_future(heapq.heappop(self._unapplied)[2], None)
 
     def close(self, reason: str) -> None:
         """Refuse every read, now and later."""
         self._closed = reason
         refusal = NotLeader(reason)
-        self._refuse_own(refusal)
+        self._refuse_leader_reads(refusal)
         for _, _, applied in self._unapplied:
-            _set(applied, refusal)
+            _resolve_future(applied, refusal)
         for reads in (self._unasked, *(reads for _, reads in self._asked.values())):
-            _settle(reads, refusal)
+            _resolve_all(reads, refusal)
 
-    def refuse_asked(self, peer: str | None, reason: str) -> None:
-        """Refuse the reads for which `peer` was asked."""
+    def refuse_reads_sent_to(self, peer: str | None, reason: str) -> None:
+        """Refuse the reads whose index was requested from `peer`."""
         for number, (asked, reads) in list(self._asked.items()):
             if asked == peer:
                 del self._asked[number]
-                _settle(reads, NotLeader(reason))
+                _resolve_all(reads, NotLeader(reason))
 
-    def _read(self, answer: Answer, deadline: float, late: str) -> Read:
-        """A read that is refused at its deadline."""
+    def _create_read(self, answer: ReadCallback, deadline: float, timeout_reason: str) -> PendingRead:
+        """Create a pending read that is refused with ``timeout_reason`` at its deadline."""
         left = deadline - self._clock.monotonic()
-        read = Read(answer, self._clock.call_later(left, lambda: read.settle(NoQuorum(late))))
+        read = PendingRead(answer, self._clock.call_later(left, lambda: read.resolve(NoQuorum(timeout_reason))))
         return read
 
     # --- the leader ---------------------------------------------------------------------------------------------------
 
-    def _wait_for_round(self, answer: Answer, deadline: float) -> None:
-        self._waiting.append(self._read(answer, deadline, "no majority confirmed this leader in time"))
+    def _queue_for_round(self, answer: ReadCallback, deadline: float) -> None:
+        self._waiting.append(self._create_read(answer, deadline, "no majority confirmed this leader in time"))
 
-    def _refuse_own(self, refusal: Unavailable) -> None:
+    def _refuse_leader_reads(self, refusal: ReadUnavailable) -> None:
         reads = (self._round.reads if self._round else []) + self._waiting
         self._round, self._waiting = None, []
-        _settle(reads, refusal)
+        _resolve_all(reads, refusal)
 
     def _open_round(self) -> None:
         reads, self._waiting = self._waiting, []
-        self._round = Round(next(self._ids), self._core.raftCurrentTerm, self._core.raftCommitIndex, reads)
-        self._send_questions(self._round)
+        self._round = ConfirmationRound(next(self._ids), self._core.raftCurrentTerm, self._core.raftCommitIndex, reads)
+        self._request_confirmations(self._round)
         self._close_if_confirmed(self._round)
 
-    def _send_questions(self, current: Round) -> None:
+    def _request_confirmations(self, current: ConfirmationRound) -> None:
         current.sent_at = self._clock.monotonic()
         for peer in self._peers:
             if peer not in current.confirmed:
-                self._raw(peer, {"type": "ri", "id": current.id, "t": current.term})
+                self._send_raw(peer, {"type": "ri", "id": current.id, "t": current.term})
 
-    def _close_if_confirmed(self, current: Round) -> None:
+    def _close_if_confirmed(self, current: ConfirmationRound) -> None:
         if 2 * (len(current.confirmed) + 1) > len(self._peers) + 1:
             self._round = None
-            _settle(current.reads, current.index)
+            _resolve_all(current.reads, current.index)
 
-    def _on_answer(self, peer: str, message: Message) -> None:
+    def _on_confirmation(self, peer: str, message: RaftMessage) -> None:
         current = self._round
-        if current is None or not self._members.counts(peer) or not self._core.is_leader():
+        if current is None or not self._members.has_accepted_store(peer) or not self._core.is_leader():
             return
         if (message["id"], message["t"]) == (current.id, current.term) and current.term == self._core.raftCurrentTerm:
             current.confirmed.add(peer)
             self._close_if_confirmed(current)
 
-    def _on_index_query(self, peer: str, message: Message) -> None:
-        link = self._members.linked(peer)
+    def _on_index_query(self, peer: str, message: RaftMessage) -> None:
+        link = self._members.linked_store(peer)
 
-        def answer(outcome: int | Unavailable) -> None:
-            if self._members.linked(peer) is not link:
+        def answer(outcome: int | ReadUnavailable) -> None:
+            if self._members.linked_store(peer) is not link:
                 return  # a new process may have given this number to another question
-            index = None if isinstance(outcome, Unavailable) else outcome
-            self._core.tell_commit(peer)  # the read waits until that is applied
-            self._raw(peer, {"type": "index_answer", "id": message["id"], "index": index})
+            index = None if isinstance(outcome, ReadUnavailable) else outcome
+            self._core.send_commit_index(peer)  # the read waits until that is applied
+            self._send_raw(peer, {"type": "index_answer", "id": message["id"], "index": index})
 
         if self._core.is_leader():
-            self._wait_for_round(answer, self._clock.monotonic() + self._timing.election_max)
+            self._queue_for_round(answer, self._clock.monotonic() + self._timing.election_max)
         else:
             answer(NotLeader(f"{self._me} is not the leader"))
 
     # --- the other members --------------------------------------------------------------------------------------------
 
-    def _on_question(self, peer: str, message: Message) -> None:
+    def _on_confirmation_request(self, peer: str, message: RaftMessage) -> None:
         if message["t"] == self._core.raftCurrentTerm and not self._journal.rejoining:  # it may have forgotten a term
-            self._raw(peer, {"type": "ri_ok", "id": message["id"], "t": message["t"]})
+            self._send_raw(peer, {"type": "ri_ok", "id": message["id"], "t": message["t"]})
 
-    def _wait_for_question(self, answer: Answer, deadline: float) -> None:
+    def _queue_for_leader(self, answer: ReadCallback, deadline: float) -> None:
         leader = self._leader()
         if leader is None:
             answer(NotLeader(f"{self._me} knows no leader it can reach"))
             return
         if not self._unasked:
-            self._clock.call_later(0, self._ask_leader)
+            self._clock.call_later(0, self._send_index_query)
         late = f"the leader, {leader}, did not confirm a read index in time"
-        self._unasked.append(self._read(answer, deadline, late))
+        self._unasked.append(self._create_read(answer, deadline, late))
 
-    def _ask_leader(self) -> None:
-        """Send one question for all reads that have arrived since the last one."""
+    def _send_index_query(self) -> None:
+        """Send the leader one request for a read index, for all reads that have arrived since the last one."""
         reads, self._unasked = self._unasked, []
         leader, number = self._leader(), next(self._ids)
-        if not self._closed and leader is not None and self._raw(leader, {"type": "index_query", "id": number}):
+        if not self._closed and leader is not None and self._send_raw(leader, {"type": "index_query", "id": number}):
             self._asked[number] = (leader, reads)
         else:
-            _settle(reads, NotLeader(f"{self._me} knows no leader it can reach"))
+            _resolve_all(reads, NotLeader(f"{self._me} knows no leader it can reach"))
 
-    def _on_index_answer(self, peer: str, message: Message) -> None:
+    def _on_index_answer(self, peer: str, message: RaftMessage) -> None:
         asked, reads = self._asked.get(message["id"], ("", []))
         if asked == peer:
             del self._asked[message["id"]]
             index = message["index"]
-            _settle(reads, NotLeader(f"{peer} could not confirm that it leads") if index is None else index)
+            _resolve_all(reads, NotLeader(f"{peer} could not confirm that it leads") if index is None else index)
 
 
-def _settle(reads: list[Read], outcome: int | Unavailable) -> None:
+def _resolve_all(reads: list[PendingRead], outcome: int | ReadUnavailable) -> None:
     for read in reads:
-        read.settle(outcome)
+        read.resolve(outcome)
 
 
-def _set(future: asyncio.Future[Any], outcome: object) -> None:
-    """Set the result of a future, or the refusal, unless it is done."""
+def _resolve_future(future: asyncio.Future[Any], outcome: object) -> None:
+    """Set a future's result, or its exception if the outcome is a refusal, unless the future is done."""
     if future.done():
         return
-    if isinstance(outcome, Unavailable):
+    if isinstance(outcome, ReadUnavailable):
         future.set_exception(outcome)
     else:
         future.set_result(outcome)

@@ -18,7 +18,7 @@ import structlog
 
 from cluster.raft.journal import Journal
 from cluster.raft.replica import Replica
-from cluster.raft.wire import Message
+from cluster.raft.wire import RaftMessage
 from cluster.runtime.clock import Clock
 
 BEHIND_SECONDS = 1.0
@@ -33,82 +33,88 @@ _log = structlog.get_logger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class Keep:
+class LogLimits:
     """How much of the log stays behind the newest snapshot: this many entries, unless they exceed this many bytes."""
 
     entries: int = 10_000
     size: int = 256 << 20
 
 
-KEEP = Keep()
+DEFAULT_LOG_LIMITS = LogLimits()
 
 
 @dataclass(frozen=True, slots=True)
-class Lease:
-    """The log stays from `index` on until this time."""
+class LogLease:
+    """A promise to a peer that installs a snapshot, that the log is kept from `index` on until the time `until`."""
 
     index: int
     until: float
 
 
-class Retention:
-    """One node's part. While the node leads, it informs peers and grants leases."""
+class LogRetention:
+    """Compacts one node's log, and keeps the entries that peers need while they install a snapshot."""
 
     def __init__(
         self,
         core: Replica,
         journal: Journal,
         *,
-        raw: Callable[[str, Message], bool],
+        send_raw: Callable[[str, RaftMessage], bool],
         clock: Clock,
-        keep: Keep,
+        keep: LogLimits,
         install: Callable[[str, int], int | None],
     ) -> None:
-        """`install(leader, least)` makes a follower install a snapshot at `least` or later. It returns the index of the
-        one being installed, or None."""
-        self._core, self._journal, self._raw, self._clock = core, journal, raw, clock
+        """Create the retention for one Raft group.
+
+        `install(leader, min_index)` makes a follower install a snapshot at `min_index` or later. It returns the index
+        of the one being installed, or None.
+        """
+        self._core, self._journal, self._send_raw, self._clock = core, journal, send_raw, clock
         self._keep, self._install = keep, install
-        self._told: dict[str, float] = {}
-        self._leases: dict[str, Lease] = {}
+        self._notified_at: dict[str, float] = {}
+        self._leases: dict[str, LogLease] = {}
 
     # --- the cut ------------------------------------------------------------------------------------------------------
 
-    def cut(self, behind: int, applied: int) -> bool:
-        """Drop the entries that are neither kept nor leased. Call it between two ticks; the next barrier makes it
-        durable."""
-        first = self._first_kept(behind, applied)
+    def compact(self, behind: int, applied: int) -> bool:
+        """Drop the entries that are neither retained nor leased, and return whether any were dropped.
+
+        Call this between two ticks. The next barrier makes it durable.
+        """
+        first = self._find_new_first_index(behind, applied)
         if first is not None:
             self.cut_before(first)
         return first is not None
 
     def cut_before(self, first: int) -> None:
-        """Drop the entries before `first`, also those that are kept or leased. It must be before the last applied
-        entry."""
+        """Drop the entries before `first`, even retained or leased ones.
+
+        `first` must precede the last applied entry.
+        """
         journal = self._journal
         _log.info("log cut", before=first, was=journal.first_index, last=journal.last_index)
         journal.cut_before(first)
         self._leases = {peer: lease for peer, lease in self._leases.items() if lease.index >= first}
 
-    def _first_kept(self, behind: int, applied: int) -> int | None:
-        """Where the log would begin after a cut; None if that would drop too little.
+    def _find_new_first_index(self, behind: int, applied: int) -> int | None:
+        """Return where the log would begin after a compaction, or None if that would drop too little.
 
         At least two entries stay, the last applied one and the one before it: a restart needs them.
         """
         journal = self._journal
         kept = max(journal.last_index - self._keep.entries + 1, 0)
         if journal.size > self._keep.size:
-            kept = max(kept, journal.first_within(self._keep.size))
+            kept = max(kept, journal.first_index_within_size(self._keep.size))
         first = min(kept, behind - 1, applied - 1, *self.leases().values())
         return first if SHARE * (first - journal.first_index) >= len(journal) else None
 
-    def is_full(self) -> bool:
-        """Whether the log is larger, in bytes, than the part to keep, and could be cut behind a new snapshot. Then one
-        is due."""
+    def needs_snapshot(self) -> bool:
+        """Return whether the log exceeds its limit in bytes, and a new snapshot would allow it to be compacted."""
         last = self._journal.last_index
-        return self._journal.size > self._keep.size and self._first_kept(last, last) is not None
+        return self._journal.size > self._keep.size and self._find_new_first_index(last, last) is not None
 
     def leases(self) -> dict[str, int]:
-        """The peers that are installing a snapshot, each with the entry from which the log is kept for it."""
+        """Return the peers that are installing a snapshot, each with the entry from which the log is kept for it."""
         now, too_long = self._clock.monotonic(), self._journal.size > LEASE_BYTES
         for peer, lease in list(self._leases.items()):
             if too_long or now >= lease.until or self._core.match_index(peer) >= lease.index:
@@ -117,17 +123,19 @@ class Retention:
 
     # --- between the leader and a peer that is behind -----------------------------------------------------------------
 
-    def tell(self, peer: str) -> None:
-        """On the leader: tell a peer that the log does not reach back far enough for it."""
+    def notify_behind(self, peer: str) -> None:
+        """On the leader, tell a peer that the log does not reach back far enough for it."""
         now, first = self._clock.monotonic(), self._journal.first_index
-        if now - self._told.get(peer, -BEHIND_SECONDS) >= BEHIND_SECONDS:
-            self._told[peer] = now
+        if now - self._notified_at.get(peer, -BEHIND_SECONDS) >= BEHIND_SECONDS:
+            self._notified_at[peer] = now
             term, first_term = self._core.raftCurrentTerm, self._journal.term_at(first)
-            self._raw(peer, {"type": "behind", "t": term, "first": first, "first_term": first_term})
+            self._send_raw(peer, {"type": "behind", "t": term, "first": first, "first_term": first_term})
 
-    def on_behind(self, peer: str, message: Message) -> None:
-        """On a follower: the leader's log begins at `first`. This node is behind only if it has neither applied nor
-        stored that entry."""
+    def on_behind(self, peer: str, message: RaftMessage) -> None:
+        """On a follower, handle the leader's notice that its log begins at `first`, and request a snapshot if needed.
+
+        This node is behind only if it has neither applied nor stored that entry.
+        """
         first = message["first"]
         if (peer, message["t"]) != (self._core.leader_id(), self._core.raftCurrentTerm):
             return
@@ -135,18 +143,18 @@ class Retention:
             return
         index = self._install(peer, first)
         if index is not None:
-            self._raw(peer, {"type": "installing", "t": message["t"], "index": index})
+            self._send_raw(peer, {"type": "installing", "t": message["t"], "index": index})
 
-    def on_installing(self, peer: str, message: Message) -> None:
-        """On the leader: a peer installs the snapshot at `index`."""
+    def on_installing(self, peer: str, message: RaftMessage) -> None:
+        """On the leader, grant a lease to a peer that reports that it is installing the snapshot at `index`."""
         if message["t"] == self._core.raftCurrentTerm and self._core.is_leader():
-            self.lease(peer, message["index"])
+            self.grant_lease(peer, message["index"])
 
-    def lease(self, peer: str, index: int) -> None:
-        """Keep the log for a node that installs the snapshot at `index`."""
+    def grant_lease(self, peer: str, index: int) -> None:
+        """Keep the log from `index` on for a limited time, for a peer that installs the snapshot at that index."""
         if index < self._journal.first_index:
             return  # its lease has ended, and the entries after that snapshot are gone
-        known = self._leases.get(peer)
-        if known is None or known.index != index:
+        existing = self._leases.get(peer)
+        if existing is None or existing.index != index:
             _log.info("a peer installs a snapshot", peer=peer, index=index)
-            self._leases[peer] = Lease(index, self._clock.monotonic() + LEASE_SECONDS)
+            self._leases[peer] = LogLease(index, self._clock.monotonic() + LEASE_SECONDS)

@@ -9,7 +9,8 @@ An answer that arrives `d` seconds after its question gives the other clock to w
 always counts in favour of this node, so a slow link or a long pause never makes a good clock look wrong.
 
 If all clocks jump together, as after a mistake of their time server, no comparison shows it, and one entry stamped
-hours ahead would block the log for hours. So each node also compares the median with the time that has passed (`jump`).
+hours ahead would block the log for hours. So each node also compares the median with the time that has passed
+(`detect_jump`).
 
 This module never sets a clock and never chooses a stamp.
 
@@ -28,12 +29,13 @@ from cluster.runtime.clock import Clock
 
 PROBE_SECONDS, PROBE_SECONDS_MAX = 0.5, 0.75
 FRESH_SECONDS = 5 * PROBE_SECONDS
-BELIEVED_SECONDS = 300.0
-"""A jump of all clocks is believed once they have shown it for as long as it is, but for no longer than this."""
+JUMP_WAIT_SECONDS_MAX = 300.0
+"""A jump of all clocks is accepted once it has lasted as long as the jump is large, but after this time at the
+latest."""
 
 
 @dataclass(frozen=True, slots=True)
-class Sample:
+class ClockSample:
     """A peer's wall clock relative to our uptime, in microseconds, give or take `error`. Our wall clock may jump after
     the comparison; the uptime cannot, and it goes on while the machine sleeps."""
 
@@ -42,108 +44,122 @@ class Sample:
     taken_at: int
 
 
-class Difference(NamedTuple):
-    """A wall clock relative to ours now, in microseconds, give or take `error`. A positive value means that it is
-    ahead."""
+class ClockOffset(NamedTuple):
+    """How far another wall clock is ahead of this node's now, in microseconds, give or take `error`."""
 
     ahead: int
     error: int
 
 
-class Jump(NamedTuple):
-    """How far the clocks have jumped, forward if positive, and in how many seconds that will be believed."""
+class ClockJump(NamedTuple):
+    """How far all clocks have jumped in microseconds (forward if positive), and the seconds until that is accepted."""
 
     us: int
     left: float
 
 
-class Skew:
-    """The samples of one node. Each majority includes the node itself, with no difference and no error."""
+class ClockSkew:
+    """Measures the offsets of the peers' clocks from this node's, and judges whose clock is wrong.
+
+    Each majority includes the node itself, with no offset and no error.
+    """
 
     def __init__(
-        self, *, peers: Sequence[str], raw: Callable[[str, dict[str, Any]], bool], clock: Clock, limit_us: int
+        self, *, peers: Sequence[str], send_raw: Callable[[str, dict[str, Any]], bool], clock: Clock, limit_us: int
     ) -> None:
-        """`raw(peer, message)` sends past the message filter. A clock is off if it is more than `limit_us` from the
-        median."""
-        self._peers, self._raw, self._clock, self._limit_us = tuple(peers), raw, clock, limit_us
-        self._samples: dict[str, Sample] = {}
+        """Create the monitor. A clock counts as wrong if it is more than `limit_us` from the median.
+
+        `send_raw(peer, message)` sends without the message filter.
+        """
+        self._peers, self._send_raw, self._clock, self._limit_us = tuple(peers), send_raw, clock, limit_us
+        self._samples: dict[str, ClockSample] = {}
         self._asked_at: dict[str, float] = {}
         self._steady: dict[str, int] = {}
         """{member: its time minus the time that has passed here}, "" for this node. It changes only when that clock is
-        set, and then stays as it was until most clocks have moved or `believe` is called."""
+        set, and then stays as it was until most clocks have moved or `accept_clocks` is called."""
         self._own_us = clock.wall_us() - clock.uptime_us()
         self._jumped_at = 0.0
 
     def probe(self, peer: str) -> None:
         """Ask one peer for its time."""
-        self._raw(peer, {"type": "clock", "at": self._clock.uptime_us()})
+        self._send_raw(peer, {"type": "clock", "at": self._clock.uptime_us()})
 
     def on_probe(self, peer: str, message: dict[str, Any]) -> None:
-        self._raw(peer, {"type": "clock_ok", "at": message["at"], "wall_us": self._clock.wall_us()})
+        self._send_raw(peer, {"type": "clock_ok", "at": message["at"], "wall_us": self._clock.wall_us()})
 
-    def on_answer(self, peer: str, message: dict[str, Any]) -> None:
+    def on_probe_response(self, peer: str, message: dict[str, Any]) -> None:
         now = self._clock.uptime_us()
         error = max(0, now - message["at"]) // 2
         self._asked_at[peer] = min(message["at"], now) / 1_000_000
-        self._samples[peer] = Sample(message["wall_us"] + error - now, error, now)
+        self._samples[peer] = ClockSample(message["wall_us"] + error - now, error, now)
 
     def forget(self, peer: str) -> None:
         self._samples.pop(peer, None)
         self._asked_at.pop(peer, None)
 
-    def asked_at(self, peer: str) -> float:
-        """When the newest question was asked that this peer has answered, in seconds of uptime. What it sent before the
-        answer has arrived, so nothing that is still on its way is older."""
+    def last_answered_probe_at(self, peer: str) -> float:
+        """Return when the newest probe that a peer has answered was sent, in seconds of uptime.
+
+        Everything that the peer sent before its response has arrived, so no message still in flight is older.
+        """
         return self._asked_at.get(peer, float("-inf"))
 
-    def is_known(self) -> bool:
-        """Whether there are recent samples of a majority."""
-        return self._is_majority(len(self._differences()) + 1)
+    def has_majority_samples(self) -> bool:
+        """Return whether there are recent samples of the clocks of a majority."""
+        return self._is_majority(len(self._current_offsets()) + 1)
 
-    def is_off(self) -> bool:
-        """Whether this node's clock is further than the limit from the median of a majority. False if that is
-        unknown."""
-        known = self._differences()
-        return self._is_majority(len(known) + 1) and abs(_from_median_us(known.values())) > self._limit_us
+    def is_own_clock_off(self) -> bool:
+        """Return whether this node's clock is too far from the median of a majority.
 
-    def is_taken(self, stamp_us: int, ahead_us: int, counts: Callable[[str], bool]) -> bool:
-        """Whether a majority would accept an entry with this stamp, at most `ahead_us` ahead of each member's clock.
+        Return False if that is unknown.
+        """
+        offsets = self._current_offsets()
+        return self._is_majority(len(offsets) + 1) and abs(_offset_from_median_us(offsets.values())) > self._limit_us
+
+    def would_majority_accept(self, stamp_us: int, ahead_us: int, counts: Callable[[str], bool]) -> bool:
+        """Return whether a majority would accept an entry with this stamp, at most `ahead_us` ahead of each member's
+        clock.
 
         Only peers for which `counts` is true are counted. An entry that only its leader accepts would block all later
-        entries in the leader's log. `is_off` alone is not enough: if a third node is away, two clocks that differ
-        cannot show which is wrong.
+        entries in the leader's log. `is_own_clock_off` alone is not enough: if a third node is away, two clocks that
+        differ cannot show which is wrong.
         """
         ours = self._clock.wall_us()
-        known = self._differences().items()
-        takers = sum(stamp_us - (ours + ahead - error) <= ahead_us for peer, (ahead, error) in known if counts(peer))
+        offsets = self._current_offsets().items()
+        takers = sum(stamp_us - (ours + ahead - error) <= ahead_us for peer, (ahead, error) in offsets if counts(peer))
         return self._is_majority(takers + 1)
 
-    def is_peer_off(self, peer: str) -> bool:
-        """The same check for a peer's clock, as far as this node can see."""
-        known = self._differences()
-        if peer not in known:
+    def is_peer_clock_off(self, peer: str) -> bool:
+        """Return whether a peer's clock is too far from the median of the other clocks that this node knows."""
+        offsets = self._current_offsets()
+        if peer not in offsets:
             return False
-        ahead, error = known.pop(peer)
-        others = (Difference(0, 0), *known.values())
-        return abs(_from_median_us(Difference(at - ahead, give + error) for at, give in others)) > self._limit_us
+        ahead, error = offsets.pop(peer)
+        others = (ClockOffset(0, 0), *offsets.values())
+        return (
+            abs(_offset_from_median_us(ClockOffset(at - ahead, give + error) for at, give in others)) > self._limit_us
+        )
 
-    def slowest(self, peers: Iterable[str], behind_us: int) -> str | None:
-        """The peer whose clock is furthest behind this node's, if by more than `behind_us`."""
-        known = self._differences()
-        behind = {-(known[peer].ahead + known[peer].error): peer for peer in peers if peer in known}
+    def find_slowest_peer(self, peers: Iterable[str], behind_us: int) -> str | None:
+        """Return the peer whose clock is furthest behind this node's, or None if none is more than `behind_us`
+        behind."""
+        offsets = self._current_offsets()
+        behind = {-(offsets[peer].ahead + offsets[peer].error): peer for peer in peers if peer in offsets}
         most = max(behind, default=0)
         return behind[most] if most > behind_us else None
 
-    def from_median_us(self) -> int:
-        """How far this node's clock is from the median of the known clocks: at least this many microseconds ahead."""
-        return _from_median_us(self._differences().values())
+    def offset_from_median_us(self) -> int:
+        """Return how many microseconds this node's clock is at least ahead of the median. It is negative if behind."""
+        return _offset_from_median_us(self._current_offsets().values())
 
-    def jump(self, limit_us: int) -> Jump | None:
-        """How far the members' clocks have jumped together, if by more than ``limit_us`` and not believed yet. None
-        otherwise. Call it regularly, and before each stamp."""
-        if not self.is_known():  # this node alone cannot tell its own jump from that of all
+    def detect_jump(self, limit_us: int) -> ClockJump | None:
+        """Return the jump if most clocks have jumped by more than ``limit_us`` and that is not accepted yet, else None.
+
+        Call this regularly, and before choosing each timestamp.
+        """
+        if not self.has_majority_samples():  # this node alone cannot tell its own jump from that of all
             return None
-        own_us, differences = self._clock.wall_us() - self._clock.uptime_us(), self._differences()
+        own_us, differences = self._clock.wall_us() - self._clock.uptime_us(), self._current_offsets()
         clocks = {"": own_us} | {peer: own_us + ahead for peer, (ahead, _) in differences.items()}
         moved = {member: us - self._steady.get(member, us) for member, us in clocks.items()}
         jumps = [us for us in moved.values() if abs(us) > limit_us]
@@ -153,21 +169,21 @@ class Skew:
             self._jumped_at = now
             return None
         jumped_us = min(jumps, key=abs)
-        left = min(abs(jumped_us) / 1e6, BELIEVED_SECONDS) - (now - self._jumped_at)
+        left = min(abs(jumped_us) / 1e6, JUMP_WAIT_SECONDS_MAX) - (now - self._jumped_at)
         if left > 0:
-            return Jump(jumped_us, left)
-        self.believe()
+            return ClockJump(jumped_us, left)
+        self.accept_clocks()
         return None
 
-    def believe(self) -> None:
-        """Take the members' clocks as they are now."""
+    def accept_clocks(self) -> None:
+        """Accept the members' clocks as they are now, so that an earlier jump no longer counts."""
         self._steady.clear()
 
     def _is_majority(self, members: int) -> bool:
         return 2 * members > len(self._peers) + 1
 
-    def _differences(self) -> dict[str, Difference]:
-        """The difference to each peer that has a recent sample."""
+    def _current_offsets(self) -> dict[str, ClockOffset]:
+        """Return the offset of the clock of each peer that has a recent sample."""
         now = self._clock.uptime_us()
         own_us = self._clock.wall_us() - now
         if abs(own_us - self._own_us) > self._limit_us:  # the others' clocks may have been set as well
@@ -176,18 +192,18 @@ class Skew:
             for peer in self._peers:
                 self.probe(peer)
         return {
-            peer: Difference(sample.theirs - own_us, sample.error)
+            peer: ClockOffset(sample.theirs - own_us, sample.error)
             for peer, sample in self._samples.items()
             if now - sample.taken_at <= FRESH_SECONDS * 1_000_000
         }
 
 
-def _from_median_us(differences: Iterable[Difference]) -> int:
-    """How far our clock is from the median of these and itself.
+def _offset_from_median_us(differences: Iterable[ClockOffset]) -> int:
+    """Return how far this node's clock is ahead of the median of the given offsets and its own, in microseconds.
 
     Two clocks that differ cannot show which is wrong, so with an even number the nearer of the middle two counts.
     """
-    ordered = sorted([Difference(0, 0), *differences])
+    ordered = sorted([ClockOffset(0, 0), *differences])
     below, above = ordered[(len(ordered) - 1) // 2], ordered[len(ordered) // 2]
     if below.ahead <= 0 <= above.ahead:
         return 0

@@ -19,7 +19,7 @@ from collections import Counter, deque
 from collections.abc import Callable
 
 from cluster.raft.journal import Journal
-from cluster.raft.wire import Message
+from cluster.raft.wire import RaftMessage
 from cluster.runtime.clock import Clock
 
 HELD_BYTES_MAX = 8 << 20
@@ -28,50 +28,52 @@ MESSAGE_BYTES = 256
 """The size counted for a message without entries."""
 
 
-class Stall:
-    """The waiting messages of one node, in both directions, and when the stall began."""
+class DiskStall:
+    """Holds back a node's incoming and outgoing Raft messages while a sync of its journal is under way."""
 
     def __init__(
         self,
         journal: Journal,
         *,
         clock: Clock,
-        raw: Callable[[str, Message], bool],
+        send_raw: Callable[[str, RaftMessage], bool],
         reset: Callable[[str], None],
     ) -> None:
-        """`raw(peer, message)` sends past the message filter; `reset(peer)` ends the link to a peer."""
-        self._journal, self._clock, self._raw, self._reset = journal, clock, raw, reset
-        self._inbound: deque[tuple[str, Message]] = deque()
-        self._outbound: deque[tuple[str, Message]] = deque()
+        """Create the buffer. `send_raw(peer, message)` sends without the filter, and `reset(peer)` closes a link."""
+        self._journal, self._clock, self._send_raw, self._reset = journal, clock, send_raw, reset
+        self._inbound: deque[tuple[str, RaftMessage]] = deque()
+        self._outbound: deque[tuple[str, RaftMessage]] = deque()
         self._bytes: Counter[str] = Counter()
         self._since: float | None = None
 
     @property
-    def is_on(self) -> bool:
-        """Whether the core is frozen: a barrier is under way, or messages that waited for one have not been handled
-        yet."""
+    def is_stalled(self) -> bool:
+        """Whether the core is frozen, because a sync is under way or the messages that waited for one are not
+        handled."""
         return self._journal.is_writing or bool(self._inbound) or bool(self._outbound)
 
     @property
     def seconds(self) -> float | None:
         """Seconds for which the node has been stalled; None if it is not."""
-        if not self.is_on:
+        if not self.is_stalled:
             return None
         if self._since is None:
             self._since = self._clock.monotonic()
         return self._clock.monotonic() - self._since
 
-    def once_durable(self, peer: str, message: Message) -> Message | None:
-        """The message, if everything it promises is durable. Otherwise None, and the message is sent later. It gets
-        `b`, the number of the batch that made it durable, or of a later one."""
+    def send_when_durable(self, peer: str, message: RaftMessage) -> RaftMessage | None:
+        """Return the message if everything that it promises is durable. Otherwise return None, and send it later.
+
+        The message gets `b`, the number of the batch that made it durable or of a later one.
+        """
         if not self._outbound and self._journal.begin_barrier():
-            return self._vouched(message)
+            return self._add_batch_number(message)
         self._outbound.append((peer, message))
         return None
 
-    def hold(self, peer: str, message: Message) -> bool:
-        """Keep a peer's message for later. False means that the node is not stalled: handle the message now."""
-        if not self.is_on:
+    def hold_if_stalled(self, peer: str, message: RaftMessage) -> bool:
+        """Keep a peer's message for later if the node is stalled. Return False if it must be handled now."""
+        if not self.is_stalled:
             return False
         self._bytes[peer] += MESSAGE_BYTES + sum(len(command) for command, _, _ in message.get("entries", ()))
         if self._bytes[peer] > HELD_BYTES_MAX:
@@ -82,13 +84,16 @@ class Stall:
 
     def forget(self, peer: str) -> None:
         """Drop the waiting messages of a link that has ended."""
-        self._inbound = deque(held for held in self._inbound if held[0] != peer)
-        self._outbound = deque(held for held in self._outbound if held[0] != peer)
+        self._inbound = deque(waiting for waiting in self._inbound if waiting[0] != peer)
+        self._outbound = deque(waiting for waiting in self._outbound if waiting[0] != peer)
         del self._bytes[peer]
 
-    def end(self) -> tuple[float, deque[tuple[str, Message]]] | None:
-        """If everything is durable now, send the messages that waited. Returns how many seconds it took, and the
-        messages to handle; None if the disk is not done."""
+    def end_if_durable(self) -> tuple[float, deque[tuple[str, RaftMessage]]] | None:
+        """End the stall if everything is durable now, and send the messages that waited.
+
+        Return how many seconds the stall took, and the incoming messages to handle. Return None if the disk is not
+        done.
+        """
         seconds = self.seconds or 0.0
         if not self._journal.begin_barrier():
             return None
@@ -97,8 +102,8 @@ class Stall:
         self._bytes.clear()
         while self._outbound:
             peer, message = self._outbound.popleft()
-            self._raw(peer, self._vouched(message))
+            self._send_raw(peer, self._add_batch_number(message))
         return seconds, inbound
 
-    def _vouched(self, message: Message) -> Message:
+    def _add_batch_number(self, message: RaftMessage) -> RaftMessage:
         return message | {"b": self._journal.sequence}

@@ -27,19 +27,19 @@ DOCUMENT = layout.MEMBERS
 """Where the journal stores this, beside term and vote."""
 
 
-class Known(NamedTuple):
-    """A store: its incarnation (hex) and the highest number of its batches that was seen."""
+class KnownStore(NamedTuple):
+    """What is known about a member's store: its incarnation in hex, and the highest batch number seen from it."""
 
     incarnation: str
     sequence: int
 
 
-Seen = Mapping[str, tuple[str, int]]
+StoreReport = Mapping[str, tuple[str, int]]
 """What one node knows about every member's store, including its own. Sent in hellos and appends."""
 
 
 @dataclass(slots=True)
-class Linked:
+class LinkedStore:
     """The store at the other end of a link. ``sequence`` is the highest number it has named over this link."""
 
     incarnation: str
@@ -47,95 +47,99 @@ class Linked:
     sequence: int
 
 
-class Members:
-    """The stores of one node's peers."""
+class PeerStores:
+    """Tracks which store is accepted for each peer, how far it has synced, and which store is connected now."""
 
-    def __init__(self, peers: Sequence[str], known: Mapping[str, Known] | None = None) -> None:
+    def __init__(self, peers: Sequence[str], known: Mapping[str, KnownStore] | None = None) -> None:
         self._peers = frozenset(peers)
         self._known = {peer: store for peer, store in (known or {}).items() if peer in self._peers}
-        self._linked: dict[str, Linked] = {}
+        self._linked: dict[str, LinkedStore] = {}
 
     @classmethod
-    def decode(cls, peers: Sequence[str], document: bytes | None) -> Members:
-        """Read what `encode` wrote. Without a document, nothing is known."""
-        return cls(peers, msgspec.msgpack.decode(document, type=dict[str, Known]) if document else None)
+    def decode(cls, peers: Sequence[str], document: bytes | None) -> PeerStores:
+        """Decode the document that `encode` has written. Without a document, no store is known."""
+        return cls(peers, msgspec.msgpack.decode(document, type=dict[str, KnownStore]) if document else None)
 
     def encode(self) -> bytes:
-        """The data that must survive this process."""
+        """Encode the accepted stores and their batch numbers, which must survive a restart."""
         return msgspec.msgpack.encode(self._known)
 
     # --- messages -----------------------------------------------------------------------------------------------------
 
-    def seen(self, me: str, own: Known) -> dict[str, tuple[str, int]]:
-        """What to report to the other members."""
+    def build_report(self, me: str, own: KnownStore) -> dict[str, tuple[str, int]]:
+        """Build the report on all members' stores that this node sends to its peers."""
         return {me: own, **self._known}
 
-    def hear(self, sender: str, seen: Seen) -> bool:
-        """Record what another member knows. Returns True if a store counts from now on; sync that before relying on it.
+    def merge_report(self, sender: str, report: StoreReport) -> bool:
+        """Merge another member's report. Return True if a store is newly accepted, which the caller must sync.
 
-        A peer cannot confirm its own store here; `link` decides whether the sender's store may count.
+        A peer cannot confirm its own store here; `on_connected` decides whether the sender's store may count.
         """
         pinned = False
-        for peer, (incarnation, sequence) in seen.items():
-            pinned |= peer != sender and self._pin(peer, incarnation)
-            self.note(peer, incarnation, sequence)
+        for peer, (incarnation, sequence) in report.items():
+            pinned |= peer != sender and self._accept_first_store(peer, incarnation)
+            self.record_sequence(peer, incarnation, sequence)
         return pinned
 
-    def note(self, peer: str, incarnation: str, sequence: int) -> None:
+    def record_sequence(self, peer: str, incarnation: str, sequence: int) -> None:
         """Record that a store has synced the batch with this number."""
         known = self._known.get(peer)
         if known is not None and known.incarnation == incarnation and known.sequence < sequence:
-            self._known[peer] = Known(incarnation, sequence)
+            self._known[peer] = KnownStore(incarnation, sequence)
 
-    def lost(self, peer: str, incarnation: str, sequence: int) -> int:
-        """How many promises a store has lost, if it is the one that counts and it now claims `sequence`."""
+    def count_lost_batches(self, peer: str, incarnation: str, sequence: int) -> int:
+        """Return how many synced batches a peer's accepted store has lost, if it now reports `sequence`."""
         known = self._known.get(peer)
         return max(0, known.sequence - sequence) if known is not None and known.incarnation == incarnation else 0
 
     # --- links --------------------------------------------------------------------------------------------------------
 
-    def link(self, peer: str, incarnation: str, sequence: int, *, rejoining: bool) -> bool:
-        """Record that a link is up. Returns True as `hear` does. A rejoining store does not count merely because it is
-        the first one seen."""
-        self._linked[peer] = Linked(incarnation, rejoining, sequence)
-        pinned = not rejoining and self._pin(peer, incarnation)
-        self.note(peer, incarnation, sequence)
+    def on_connected(self, peer: str, incarnation: str, sequence: int, *, rejoining: bool) -> bool:
+        """Record the store at the other end of a new link. Return True if it is newly accepted, which must be synced.
+
+        A rejoining store is not accepted merely because it is the first one seen.
+        """
+        self._linked[peer] = LinkedStore(incarnation, rejoining, sequence)
+        pinned = not rejoining and self._accept_first_store(peer, incarnation)
+        self.record_sequence(peer, incarnation, sequence)
         return pinned
 
-    def unlink(self, peer: str) -> None:
-        """Record that the link is down."""
+    def on_disconnected(self, peer: str) -> None:
+        """Record that the link to a peer is down."""
         self._linked.pop(peer, None)
 
-    def linked(self, peer: str) -> Linked | None:
-        """The store at the other end, while there is a link."""
+    def linked_store(self, peer: str) -> LinkedStore | None:
+        """Return the store at the other end of the link to a peer, or None if there is no link."""
         return self._linked.get(peer)
 
     # --- accepted stores ----------------------------------------------------------------------------------------------
 
-    def counts(self, peer: str) -> bool:
-        """Whether votes and acknowledgements that this peer sends over its link count for the member."""
+    def has_accepted_store(self, peer: str) -> bool:
+        """Return whether a peer is connected with its accepted store, so that its votes and acknowledgements count."""
         known, linked = self._known.get(peer), self._linked.get(peer)
         return known is not None and linked is not None and known.incarnation == linked.incarnation
 
     def accept(self, peer: str, incarnation: str) -> bool:
-        """Set the store that counts for a member, as the replicated state names it. Numbers seen of another store are
-        dropped.
+        """Set the accepted store of a member, as the replicated state names it, and forget any other store of it.
 
-        Returns True as `hear` does: a node that lost this in a power cut would not count a member that others do.
+        Return True if that is a change, which the caller must sync: a node that lost it in a power cut would not count
+        a member that others do.
         """
         known = self._known.get(peer)
         if peer not in self._peers or (known is not None and known.incarnation == incarnation):
             return False
-        self._known[peer] = Known(incarnation, 0)
+        self._known[peer] = KnownStore(incarnation, 0)
         return True
 
-    def waiting(self) -> dict[str, str]:
-        """{peer: incarnation} of the stores that wait to replace another one."""
-        found = self._linked.items()
-        return {peer: linked.incarnation for peer, linked in found if linked.rejoining and not self.counts(peer)}
+    def rejoining_stores(self) -> dict[str, str]:
+        """Return {peer: incarnation} for the connected stores that wait to replace another one."""
+        links = self._linked.items()
+        return {
+            peer: linked.incarnation for peer, linked in links if linked.rejoining and not self.has_accepted_store(peer)
+        }
 
-    def _pin(self, peer: str, incarnation: str) -> bool:
+    def _accept_first_store(self, peer: str, incarnation: str) -> bool:
         if peer not in self._peers or peer in self._known:
             return False
-        self._known[peer] = Known(incarnation, 0)
+        self._known[peer] = KnownStore(incarnation, 0)
         return True

@@ -1,4 +1,4 @@
-"""``Transfer``: hands leadership to another member.
+"""Transfers leadership to another member.
 
 Nothing is appended meanwhile. Entries in flight are committed first; then the successor, once it has stored the whole
 log, is asked once to campaign.
@@ -16,15 +16,15 @@ from cluster.runtime.clock import Clock, done_by
 
 
 @dataclass(slots=True)
-class _Attempt:
+class _TransferAttempt:
     to: str | None
     until: float
     over: asyncio.Future[None] | None
     asked: bool = False
 
 
-class Transfer:
-    """The transfers of one node. `successors` returns the members that could lead in its place."""
+class LeadershipTransfer:
+    """Transfers this node's leadership to a peer. `successors` returns the members that could lead in its place."""
 
     def __init__(
         self,
@@ -32,49 +32,52 @@ class Transfer:
         journal: Journal,
         *,
         successors: Callable[[], list[str]],
-        kick: Callable[[], None],
+        request_tick: Callable[[], None],
         clock: Clock,
         timing: Timing,
     ) -> None:
-        self._core, self._journal, self._successors, self._kick = core, journal, successors, kick
+        self._core, self._journal, self._successors, self._request_tick = core, journal, successors, request_tick
         self._clock, self._timing = clock, timing
-        self._attempt: _Attempt | None = None
+        self._attempt: _TransferAttempt | None = None
 
     @property
-    def is_on(self) -> bool:
+    def is_running(self) -> bool:
         """Whether a transfer runs, so that nothing may be appended."""
         return self._attempt is not None
 
     async def run(self, to: str | None) -> bool | None:
-        """Hand over to `to`, or to the member that is furthest along. Returns what `Raft.transfer_leadership` does."""
-        self.end()
+        """Transfer leadership to `to`, or to the most up-to-date member.
+
+        See `Raft.transfer_leadership` for the result.
+        """
+        self.stop()
         over: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        attempt = self.begin(to, over)
-        self._kick()
+        attempt = self.start(to, over)
+        self._request_tick()
         if not await done_by(self._clock, attempt.until, over):  # no tick comes while this node waits for its disk
-            self.end()
+            self.stop()
         if not self._core.is_leader():
             return True
         return None if attempt.asked else False
 
-    def begin(self, to: str | None = None, over: asyncio.Future[None] | None = None) -> _Attempt:
-        """Try from the next tick on. `over` is set when the attempt ends."""
-        self._attempt = _Attempt(to, self._clock.monotonic() + self._timing.election_max, over)
+    def start(self, to: str | None = None, over: asyncio.Future[None] | None = None) -> _TransferAttempt:
+        """Start a transfer at the next tick. The future `over` is resolved when the attempt ends."""
+        self._attempt = _TransferAttempt(to, self._clock.monotonic() + self._timing.election_max, over)
         return self._attempt
 
-    def end(self) -> None:
-        """Stop trying. The caller of `run` gets its result."""
+    def stop(self) -> None:
+        """End the current attempt to transfer leadership, and wake the caller of `run`."""
         attempt, self._attempt = self._attempt, None
         if attempt is not None and attempt.over is not None and not attempt.over.done():
             attempt.over.set_result(None)
 
     def tick(self) -> None:
-        """Ask the successor to campaign as soon as it has everything."""
+        """Ask the successor to campaign as soon as it has the whole log and all entries are committed."""
         attempt, last = self._attempt, self._journal.last_index
         if attempt is None:
             return
         if self._clock.monotonic() >= attempt.until:
-            self.end()
+            self.stop()
             return
         successor = attempt.to or self._best_successor()
         drained = self._core.raftCommitIndex == last

@@ -1,4 +1,4 @@
-"""Links between members: mutual TLS streams that carry the messages of wire.py.
+"""Connects the members with mutual TLS streams that carry the messages of wire.py.
 
 Consensus relies on these rules, and this module must never break them:
 
@@ -12,8 +12,8 @@ Consensus relies on these rules, and this module must never break them:
 * An exception in the receiver ends the process: the consensus core may be half-way through a handler, and only a
   restart from disk is known to be consistent.
 
-The transport decides nothing about Raft. It passes hellos and messages to its `Receiver`, in callbacks on the event
-loop.
+The transport decides nothing about Raft. It passes hellos and messages to its `MessageReceiver`, in callbacks on the
+event loop.
 """
 
 import asyncio
@@ -34,7 +34,7 @@ from pysyncobj.transport import Transport
 
 from cluster.raft import wire
 from cluster.raft.interfaces import PeerLink
-from cluster.raft.wire import Hello, Message, WireError
+from cluster.raft.wire import Hello, RaftMessage, WireError
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, Handle, done_by
 from cluster.runtime.randomness import Entropy
@@ -43,7 +43,7 @@ from swoosh.client.transport import resolver
 
 IDLE_SECONDS = 2.0
 """A link that has been silent for so long ends. Consensus says something on each link more than once a second."""
-LOOK_SECONDS = 0.5
+IDLE_CHECK_SECONDS = 0.5
 CONNECT_SECONDS = 2.0
 REDIAL_SECONDS_MIN = 0.1
 REDIAL_SECONDS_MAX = 1.0
@@ -56,38 +56,40 @@ _T = TypeVar("_T")
 _log = structlog.get_logger(__name__)
 
 
-class Receiver(Protocol):
+class MessageReceiver(Protocol):
     """Handles what the transport receives. Callbacks run on the event loop, one at a time; an exception ends the
     process."""
 
     def local_hello(self) -> Hello:
-        """This node's first message on a new link."""
+        """Return the first message that this node sends on a new link."""
 
     def on_hello(self, peer_id: str, hello: Hello) -> str | None:
         """Return None to accept the peer, or the reason to refuse the link."""
 
     def on_connected(self, peer_id: str, hello: Hello) -> None:
-        """The link is up in both directions; `hello` is what the peer sent on it. If the link replaces another,
-        `on_disconnected` was called first."""
+        """Handle a link that is now up in both directions. `hello` is what the peer sent on it.
+
+        If the link replaces another, `on_disconnected` was called first.
+        """
 
     def on_disconnected(self, peer_id: str) -> None:
-        """The link has ended and delivers nothing more."""
+        """Handle the end of a link, which delivers nothing more."""
 
-    def on_message(self, peer_id: str, message: Message) -> None:
-        """One message that wire.check has accepted."""
+    def on_message(self, peer_id: str, message: RaftMessage) -> None:
+        """Handle one message that `wire.check_message` has accepted."""
 
     def after_messages(self) -> None:
-        """Called once after each read that delivered messages."""
+        """Act on the messages that one read from the socket has delivered. This is called once after each such read."""
 
 
-class OutboundGuard(Protocol):
+class OutboundFilter(Protocol):
     """Checks messages on their way out (message_filter.py)."""
 
-    def out(self, peer_id: str, message: Message) -> Message | None:
-        """The message to send, or None to drop it."""
+    def filter_outbound(self, peer_id: str, message: RaftMessage) -> RaftMessage | None:
+        """Return the message to send, or None to drop it."""
 
 
-class Refusal(StrEnum):
+class LinkRefusal(StrEnum):
     """Why a peer lost its link; the keys of `PeerTransport.refused`."""
 
     CERTIFICATE = "certificate"
@@ -97,13 +99,13 @@ class Refusal(StrEnum):
 
 
 class PeerTransport(Transport):
-    """The links of one node to all its peers, behind PySyncObj's Transport interface.
+    """Manages the links from one node to all its peers, and implements PySyncObj's `Transport` interface.
 
     Set `receiver` and `guard`, serve `accept` under `tls.RAFT_PROTOCOL` on the peer port, then `start`.
     """
 
-    receiver: Receiver
-    guard: OutboundGuard
+    receiver: MessageReceiver
+    guard: OutboundFilter
 
     def __init__(
         self,
@@ -114,19 +116,21 @@ class PeerTransport(Transport):
         clock: Clock,
         entropy: Entropy,
     ) -> None:
-        """`peers` has the other nodes' addresses, and may change. All of them are peers until `set_peers` says
-        otherwise. `context` is a client context for the Raft protocol."""
+        """Create the transport. `context` is a TLS client context for the Raft protocol.
+
+        `peers` has the other nodes' addresses, and may change. All of them are peers until `set_peers` says otherwise.
+        """
         super().__init__(None, None, ())
         self.me = me
         self.clock = clock
-        self.refused: Counter[Refusal] = Counter()
+        self.refused: Counter[LinkRefusal] = Counter()
         self._addresses, self._peers = peers, tuple(peers)
         self._context = context
         self._entropy = entropy
         self._running = False
         self._dials: list[asyncio.Task[None]] = []
-        self._open: set[Link] = set()
-        self._announced: dict[str, Link] = {}
+        self._open: set[PeerConnection] = set()
+        self._announced: dict[str, PeerConnection] = {}
         self._heard = dict.fromkeys(peers, -math.inf)
 
     # --- start and stop -----------------------------------------------------------------------------------------------
@@ -170,30 +174,29 @@ class PeerTransport(Transport):
             await link.lost.wait()
 
     def accept(self) -> asyncio.Protocol:
-        """The protocol of one incoming connection: the factory to give to the peer port."""
-        return Link(self, dialled=None)
+        """Create the protocol for one incoming connection. The peer port uses this method as its factory."""
+        return PeerConnection(self, dialled=None)
 
     # --- sending and looking ------------------------------------------------------------------------------------------
 
-    def send(self, node: Node, message: Message) -> bool:
-        """Send a message of PySyncObj through the guard. False means that it was not sent, since there is no link."""
+    def send(self, node: Node, message: RaftMessage) -> bool:
+        """Send a message of PySyncObj through the message filter. Return False if there is no link to the peer."""
         if not self._is_up(node.id):
             return False
-        guarded = self.guard.out(node.id, message)
-        return guarded is None or self.raw(node.id, guarded)
+        guarded = self.guard.filter_outbound(node.id, message)
+        return guarded is None or self.send_raw(node.id, guarded)
 
-    def raw(self, peer_id: str, message: Message) -> bool:
-        """Send one message unchanged. False means that it was not sent, since there is no link."""
+    def send_raw(self, peer_id: str, message: RaftMessage) -> bool:
+        """Send one message without the message filter. Return False if there is no link to the peer."""
         return self._is_up(peer_id) and self._announced[peer_id].send(message)
 
     def reset(self, peer_id: str) -> None:
-        """Close the link to this peer, if there is one. The event loop calls `on_disconnected` later, not this
-        method."""
+        """Close the link to a peer, if there is one. The event loop calls `on_disconnected` later."""
         if self._is_up(peer_id):
             self._announced[peer_id].close("reset by this node")
 
     def peers(self) -> dict[str, PeerLink]:
-        """Every peer of the configuration, connected or not."""
+        """Return the state of the link to every peer of the configuration, connected or not."""
         return {peer: PeerLink(self._is_up(peer), last_heard) for peer, last_heard in self._heard.items()}
 
     def _is_up(self, peer_id: str) -> bool:
@@ -204,26 +207,28 @@ class PeerTransport(Transport):
 
     async def _keep_dialling(self, peer: str) -> None:
         failures = 0
-        complaint: str | None = None
+        last_problem: str | None = None
         while True:
-            link = Link(self, dialled=peer)
+            link = PeerConnection(self, dialled=peer)
             problem = await self._connect(peer, link)
             if problem is None:
                 await link.lost.wait()
-            elif problem != complaint:
+            elif problem != last_problem:
                 _log.info("peer cannot be reached", peer=peer, reason=problem)
-            complaint = problem
-            failures = 0 if link.stage is Stage.UP else failures + 1
+            last_problem = problem
+            failures = 0 if link.stage is LinkStage.UP else failures + 1
             await self.clock.sleep(self._redial_delay(failures))
 
     def _redial_delay(self, failures: int) -> float:
-        """A random delay between the two bounds, with a ceiling that doubles, so that restarted nodes do not dial all
-        at once."""
+        """Return a random delay before the next attempt to connect, so that restarted nodes do not all dial at once.
+
+        Its upper bound doubles with each failure.
+        """
         ceiling = min(REDIAL_SECONDS_MAX, REDIAL_SECONDS_MIN * (2 << min(failures, 10)))
         return REDIAL_SECONDS_MIN + (ceiling - REDIAL_SECONDS_MIN) * self._entropy.random()
 
-    async def _connect(self, peer: str, link: "Link") -> str | None:
-        """Complete TCP and TLS for `link`. Returns None on success, else what went wrong."""
+    async def _connect(self, peer: str, link: "PeerConnection") -> str | None:
+        """Complete TCP and TLS for `link`. Return None on success, else what went wrong."""
         if peer not in self._addresses:
             return "its address is not known; add it to [members] in swoosh.toml"
         host, port = self._addresses[peer]
@@ -238,14 +243,14 @@ class PeerTransport(Transport):
         try:
             attempt.result()
         except ssl.SSLCertVerificationError as error:
-            self.refused[Refusal.CERTIFICATE] += 1
+            self.refused[LinkRefusal.CERTIFICATE] += 1
             return f"{host}:{port} is not {peer}: {error.verify_message}"
         except (OSError, UnicodeError) as error:  # a name that cannot be encoded is looked up in vain
             return f"{host}:{port}: {error}"
         return None
 
-    async def _dial(self, peer: str, host: str, port: int, link: "Link") -> None:
-        """Connect to the first address that answers."""
+    async def _dial(self, peer: str, host: str, port: int, link: "PeerConnection") -> None:
+        """Connect to the first of the host's addresses that responds."""
         connect = partial(
             asyncio.get_running_loop().create_connection,
             lambda: link,
@@ -253,7 +258,7 @@ class PeerTransport(Transport):
             ssl=self._context,
             server_hostname=str(self.me._replace(node=peer)),
         )
-        *others, last = await _addresses(host)
+        *others, last = await _resolve_host(host)
         for address in others:
             with suppress(OSError):
                 await connect(address)
@@ -262,8 +267,11 @@ class PeerTransport(Transport):
 
     # --- called by links ----------------------------------------------------------------------------------------------
 
-    def link_open(self, link: "Link", dialled: str | None, transport: asyncio.Transport) -> str:
-        """The peer at the other end, by its certificate. Raises PeerNameError if it may not have this link."""
+    def identify_peer(self, link: "PeerConnection", dialled: str | None, transport: asyncio.Transport) -> str:
+        """Register a new link, and return the peer that its certificate names.
+
+        Raise PeerNameError if that peer may not have this link.
+        """
         self._open.add(link)
         connection: ssl.SSLObject = transport.get_extra_info("ssl_object")
         if dialled is not None and self._context.is_outdated(connection):  # the peer port checks the others
@@ -279,45 +287,45 @@ class PeerTransport(Transport):
             raise PeerNameError(f"{name} answers where {dialled} was dialled")
         return name.node
 
-    def judge(self, link: "Link", hello: Hello) -> str | None:
-        """Why the hello is not acceptable on this link, or None."""
+    def check_hello(self, link: "PeerConnection", hello: Hello) -> str | None:
+        """Return why the hello is not acceptable on this link, or None."""
         claimed = (hello.node, hello.cluster_id)
         if claimed != self.me._replace(node=link.peer):
             return f"it claims to be {'.'.join(claimed)} and its certificate says {self.me._replace(node=link.peer)}"
-        return self.tell(self.receiver.on_hello, link.peer, hello)
+        return self.call_receiver(self.receiver.on_hello, link.peer, hello)
 
-    def link_up(self, link: "Link") -> None:
-        """Both hellos are accepted: announce the link, in place of an older one."""
+    def on_link_up(self, link: "PeerConnection") -> None:
+        """Announce a link whose two hellos are accepted to the receiver, and close an older link to the same peer."""
         older = self._announced.get(link.peer)
         if older is not None:
             older.close("replaced by a newer link")
-            self._retire(older)
+            self._announce_disconnect(older)
         self._announced[link.peer] = link
         _log.info("peer link up", peer=link.peer)
         assert link.hello is not None
-        self.tell(self.receiver.on_connected, link.peer, link.hello)
+        self.call_receiver(self.receiver.on_connected, link.peer, link.hello)
 
-    def link_heard(self, link: "Link", now: float) -> None:
-        """Note that bytes arrived on an announced link."""
+    def on_link_data(self, link: "PeerConnection", now: float) -> None:
+        """Record when bytes last arrived on an established link."""
         self._heard[link.peer] = now
 
-    def link_lost(self, link: "Link", refusal: Refusal | None, reason: str) -> None:
-        """Note that the connection has ended."""
+    def on_link_lost(self, link: "PeerConnection", refusal: LinkRefusal | None, reason: str) -> None:
+        """Log that a link has ended, and tell the receiver if the link was established."""
         self._open.discard(link)
         if refusal is None:
             _log.info("peer link closed", peer=link.peer, reason=reason)
         else:
             self.refused[refusal] += 1
             _log.warning("peer link refused", peer=link.peer, refusal=refusal, reason=reason)
-        self._retire(link)
+        self._announce_disconnect(link)
 
-    def _retire(self, link: "Link") -> None:
+    def _announce_disconnect(self, link: "PeerConnection") -> None:
         if self._announced.get(link.peer) is link:
             del self._announced[link.peer]
-            self.tell(self.receiver.on_disconnected, link.peer)
+            self.call_receiver(self.receiver.on_disconnected, link.peer)
 
-    def tell(self, callback: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
-        """Call the receiver. An exception in it ends the process."""
+    def call_receiver(self, callback: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
+        """Call a method of the receiver. An exception in it ends the process."""
         try:
             return callback(*args, **kwargs)
         except Exception as error:
@@ -329,22 +337,24 @@ class PeerTransport(Transport):
         return self._running
 
 
-class Stage(Enum):
-    """What the next frame of a link must be."""
+class LinkStage(Enum):
+    """The stage of a link's handshake, which determines what its next frame must be."""
 
     HELLO = auto()
     WELCOME = auto()
     UP = auto()
 
 
-class Link(asyncio.Protocol):
-    """One connection: splits frames, exchanges hellos, and ends if nothing is heard. Once `closed`, it neither delivers
-    nor sends."""
+class PeerConnection(asyncio.Protocol):
+    """One connection to a peer. It splits frames, exchanges hellos, and closes itself if nothing arrives.
+
+    Once it is `closed`, it neither delivers nor sends.
+    """
 
     def __init__(self, owner: PeerTransport, dialled: str | None) -> None:
         self.peer = dialled or "unknown"
         self.hello: Hello | None = None
-        self.stage = Stage.HELLO
+        self.stage = LinkStage.HELLO
         self.closed = False
         self.lost = asyncio.Event()
         self._owner = owner
@@ -353,7 +363,7 @@ class Link(asyncio.Protocol):
         self._heard_at = owner.clock.monotonic()
         self._timer: Handle | None = None
         self._transport: asyncio.Transport | None = None
-        self._refusal: Refusal | None = None
+        self._refusal: LinkRefusal | None = None
         self._reason = "closed by the peer"
 
     # --- called by the event loop -------------------------------------------------------------------------------------
@@ -361,89 +371,91 @@ class Link(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
         try:
-            self.peer = self._owner.link_open(self, self._dialled, self._transport)
+            self.peer = self._owner.identify_peer(self, self._dialled, self._transport)
         except PeerNameError as error:
-            return self.close(str(error), Refusal.CERTIFICATE)
+            return self.close(str(error), LinkRefusal.CERTIFICATE)
         if not self._owner.running:
             return self.close("this node takes no links yet, or no more")
-        self._transport.write(wire.encode_hello(self._owner.tell(self._owner.receiver.local_hello)))
+        self._transport.write(wire.encode_hello(self._owner.call_receiver(self._owner.receiver.local_hello)))
         self._heard_at = self._owner.clock.monotonic()
         self._timer = self._owner.clock.call_later(IDLE_SECONDS, self._on_timer)
 
     def data_received(self, data: bytes) -> None:
         if self.closed:
             return
-        if self.stage is Stage.UP:
-            self._note_heard()
+        if self.stage is LinkStage.UP:
+            self._record_activity()
         delivered = 0
         try:
             for document in self._frames.feed(data):
-                delivered += self._take(document)
+                delivered += self._handle_frame(document)
                 if self.closed:
                     break
         except WireError as error:
-            self.close(str(error), Refusal.HELLO if self.stage is Stage.HELLO else Refusal.MESSAGE)
+            self.close(str(error), LinkRefusal.HELLO if self.stage is LinkStage.HELLO else LinkRefusal.MESSAGE)
         if delivered:
-            self._owner.tell(self._owner.receiver.after_messages)
+            self._owner.call_receiver(self._owner.receiver.after_messages)
 
     def connection_lost(self, exc: Exception | None) -> None:
         if not self.closed:
             self.close(self._reason if exc is None else f"{self._reason}: {exc}")
-        self._owner.link_lost(self, self._refusal, self._reason)
+        self._owner.on_link_lost(self, self._refusal, self._reason)
         self.lost.set()
 
     # --- reading ------------------------------------------------------------------------------------------------------
 
-    def _take(self, document: bytes) -> bool:
-        """Handle one frame; True if the receiver got it. Raises WireError."""
-        if self.stage is Stage.HELLO:
-            self._take_hello(wire.decode_hello(document))
+    def _handle_frame(self, document: bytes) -> bool:
+        """Handle one frame, and return whether it was passed to the receiver. Raise WireError if it is invalid."""
+        if self.stage is LinkStage.HELLO:
+            self._handle_hello(wire.decode_hello(document))
             return False
         message = wire.decode(document)
-        if self.stage is Stage.WELCOME or message["type"] == "welcome":
-            self._take_welcome(message)
+        if self.stage is LinkStage.WELCOME or message["type"] == "welcome":
+            self._handle_welcome(message)
             return False
         if message["type"] == "ping":  # earlier versions send it
             return False
-        self._owner.tell(self._owner.receiver.on_message, self.peer, message)
+        self._owner.call_receiver(self._owner.receiver.on_message, self.peer, message)
         return True
 
-    def _take_hello(self, hello: Hello) -> None:
-        reason = self._owner.judge(self, hello)
+    def _handle_hello(self, hello: Hello) -> None:
+        reason = self._owner.check_hello(self, hello)
         if reason is not None:
-            return self.close(reason, Refusal.HELLO)
+            return self.close(reason, LinkRefusal.HELLO)
         self.hello = hello
-        self.stage = Stage.WELCOME
+        self.stage = LinkStage.WELCOME
         self.send({"type": "welcome"})
 
-    def _take_welcome(self, message: Message) -> None:
-        if self.stage is not Stage.WELCOME or message["type"] != "welcome":
+    def _handle_welcome(self, message: RaftMessage) -> None:
+        if self.stage is not LinkStage.WELCOME or message["type"] != "welcome":
             raise WireError(f"{message['type']} is not allowed in the link's stage {self.stage.name}")
-        self.stage = Stage.UP
+        self.stage = LinkStage.UP
         self._frames.limit = wire.FRAME_BYTES_MAX
-        self._note_heard()
-        self._owner.link_up(self)
+        self._record_activity()
+        self._owner.on_link_up(self)
 
-    def _note_heard(self) -> None:
+    def _record_activity(self) -> None:
         self._heard_at = self._owner.clock.monotonic()
-        self._owner.link_heard(self, self._heard_at)
+        self._owner.on_link_data(self, self._heard_at)
 
     # --- writing and ending -------------------------------------------------------------------------------------------
 
-    def send(self, message: Message) -> bool:
-        """Send a message. False if the link is closed, or was closed just now because the peer reads too slowly."""
+    def send(self, message: RaftMessage) -> bool:
+        """Send a message. Return False if the link is closed, or was just closed because the peer reads too slowly."""
         if self.closed or self._transport is None:
             return False
         backlog = self._transport.get_write_buffer_size()
         if backlog > SEND_BUFFER_BYTES_MAX:
-            self.close(f"{backlog} bytes wait to be sent", Refusal.BACKLOG)
+            self.close(f"{backlog} bytes wait to be sent", LinkRefusal.BACKLOG)
             return False
         self._transport.write(wire.encode(message))
         return True
 
-    def close(self, reason: str, refusal: Refusal | None = None) -> None:
-        """Stop delivering and sending at once. The event loop calls `connection_lost` later. The first reason is
-        kept."""
+    def close(self, reason: str, refusal: LinkRefusal | None = None) -> None:
+        """Stop delivering and sending at once. The event loop calls `connection_lost` later.
+
+        If the link is already closed, the first reason is kept.
+        """
         if self.closed:
             return
         self.closed = True
@@ -457,15 +469,15 @@ class Link(asyncio.Protocol):
         silence = self._owner.clock.monotonic() - self._heard_at
         if silence >= IDLE_SECONDS:
             return self.close(f"nothing heard for {silence:.1f} s")
-        self._timer = self._owner.clock.call_later(max(IDLE_SECONDS - silence, LOOK_SECONDS), self._on_timer)
+        self._timer = self._owner.clock.call_later(max(IDLE_SECONDS - silence, IDLE_CHECK_SECONDS), self._on_timer)
 
 
-async def _addresses(host: str) -> list[str]:
-    """Look a name up, but not in the threads of the loop: disk work would wait for a silent name server."""
+async def _resolve_host(host: str) -> list[str]:
+    """Resolve a host name without the loop's thread pool, where disk work would wait for a silent name server."""
     try:
         return [str(ip_address(host))]
     except ValueError:
-        return [found["host"] for found in await resolver().resolve(host, family=socket.AF_UNSPEC)]
+        return [result["host"] for result in await resolver().resolve(host, family=socket.AF_UNSPEC)]
 
 
 def _fatal_if_failed(dial: asyncio.Task[None]) -> None:

@@ -1,8 +1,9 @@
-"""The protocol between two nodes: framing, the hello, and the list of allowed messages.
+"""Defines the protocol between two nodes: the framing, the hello, and the list of allowed messages.
 
 A frame is a 4-byte big-endian length and one msgpack document. The first frame in each direction is a `Hello`, the
 second a `welcome`; every later one is a message of the table `MESSAGES`. Bytes from a peer reach the consensus core
-only as a dictionary that `check` has accepted: a known type, exactly its keys, and values of the right type and range.
+only as a dictionary that `check_message` has accepted: a known type, exactly its keys, and values of the right type and
+range.
 
 The list is needed because the library behind it trusts its peers. It would unpickle a `transmission`, load a
 `serialized` state, append an inbound `apply_command` and adopt any term. The allowed messages can express none of
@@ -21,7 +22,7 @@ from typing import Annotated, Any, NamedTuple
 import msgpack
 import msgspec
 
-Message = dict[str, Any]
+RaftMessage = dict[str, Any]
 
 COMMAND_BYTES_MAX = 512 << 10
 """The longest command of one log entry, including its type byte: half the size at which the library would begin to
@@ -47,22 +48,25 @@ _HEX = re.compile(r"[0-9a-f]{1,64}")
 
 
 class WireError(ValueError):
-    """A peer sent a message that is not allowed. The text names the broken rule; the link must be closed."""
+    """Raised when a peer sent a message that is not allowed.
+
+    The text names the broken rule; the link must be closed.
+    """
 
 
 # --- the vocabulary ---------------------------------------------------------------------------------------------------
 
 
-class Kind(NamedTuple):
-    """One kind of value: a predicate, and the words for the log line if it fails."""
+class FieldType(NamedTuple):
+    """The type of a message's field: a test for valid values, and their description for the error message."""
 
     accepts: Callable[[object], bool]
     meaning: str
 
 
-def _integer(end: int) -> Kind:
+def _integer_type(end: int) -> FieldType:
     # Use `type() is int`: isinstance also accepts True and False, which are not counters.
-    return Kind(lambda value: type(value) is int and 0 <= value < end, f"an integer in 0..{end - 1}")
+    return FieldType(lambda value: type(value) is int and 0 <= value < end, f"an integer in 0..{end - 1}")
 
 
 def _is_entry(value: object) -> bool:
@@ -78,7 +82,7 @@ def _is_entry(value: object) -> bool:
     )
 
 
-def _is_seen(value: object) -> bool:
+def _is_store_report(value: object) -> bool:
     return isinstance(value, dict) and len(value) <= MEMBERS_MAX and all(map(_is_store, value, value.values()))
 
 
@@ -94,23 +98,25 @@ def _are_entries(value: object) -> bool:
     return isinstance(value, list | tuple) and len(value) <= ENTRIES_MAX and all(map(_is_entry, value))
 
 
-COUNTER = _integer(COUNTER_END)
-MICROSECONDS = _integer(MICROSECONDS_END)
-HASH = Kind(
+COUNTER = _integer_type(COUNTER_END)
+MICROSECONDS = _integer_type(MICROSECONDS_END)
+HASH = FieldType(
     lambda value: isinstance(value, str) and re.fullmatch(r"sha256-[0-9a-f]{64}", value) is not None,
     "sha256- and 64 hex digits",
 )
-FLAG = Kind(lambda value: type(value) is bool, "true or false")
-COUNTER_OR_NOTHING = Kind(lambda value: value is None or COUNTER.accepts(value), f"null or {COUNTER.meaning}")
-ENTRIES = Kind(
+FLAG = FieldType(lambda value: type(value) is bool, "true or false")
+COUNTER_OR_NOTHING = FieldType(lambda value: value is None or COUNTER.accepts(value), f"null or {COUNTER.meaning}")
+ENTRIES = FieldType(
     _are_entries,
     f"at most {ENTRIES_MAX} triples (command, index, term), each command 1..{COMMAND_BYTES_MAX} bytes that begin with "
     "0 (regular) or 1 (no-op)",
 )
 
-SEEN = Kind(_is_seen, f"at most {MEMBERS_MAX} members, each with an incarnation in hex and {COUNTER.meaning}")
+SEEN = FieldType(
+    _is_store_report, f"at most {MEMBERS_MAX} members, each with an incarnation in hex and {COUNTER.meaning}"
+)
 
-Layout = Mapping[str, Kind]
+Layout = Mapping[str, FieldType]
 
 MESSAGES: Mapping[str, Layout] = {
     # Raft's own messages, under PySyncObj's names. The sender's guard adds `t`, its term, to the reply to an append,
@@ -156,10 +162,10 @@ MESSAGES: Mapping[str, Layout] = {
 }
 
 
-def check(message: object) -> Message:
+def check_message(message: object) -> RaftMessage:
     """Return `message` itself if it is allowed.
 
-    Raises WireError naming the type, the key and the broken rule.
+    Otherwise raise WireError, which names the type, the key and the broken rule.
     """
     if not isinstance(message, dict):
         raise WireError(f"a message must be a map, not {type(message).__name__}")
@@ -178,9 +184,11 @@ def check(message: object) -> Message:
     return message
 
 
-def _check_continuity(append: Message) -> None:
-    """Check Log Matching (Raft §5.3) within one message: no gaps in the indices, and terms that never fall or exceed
-    the leader's."""
+def _check_continuity(append: RaftMessage) -> None:
+    """Check Raft's Log Matching property (Raft §5.3) within one append message.
+
+    The indexes must have no gaps, and the terms must never fall or exceed the leader's.
+    """
     index, term = append["prevLogIdx"], append["prevLogTerm"]
     for _, entry_index, entry_term in append["entries"]:
         if entry_index != index + 1:
@@ -229,35 +237,34 @@ class Hello(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 # --- frames -----------------------------------------------------------------------------------------------------------
 
 
-def encode(message: Message) -> bytes:
-    """One frame. Raises WireError if it would be longer than a peer accepts."""
-    return _frame(message, FRAME_BYTES_MAX)
+def encode(message: RaftMessage) -> bytes:
+    """Encode a message as one frame. Raise WireError if it would be longer than a peer accepts."""
+    return _encode_frame(message, FRAME_BYTES_MAX)
 
 
-def decode(document: bytes) -> Message:
-    """The message in one frame's document. Raises WireError."""
-    return check(_unpack(document))
+def decode(document: bytes) -> RaftMessage:
+    """Decode and check the message in one frame. Raise WireError if it is not allowed."""
+    return check_message(_unpack(document))
 
 
 def encode_hello(hello: Hello) -> bytes:
-    """One frame. Raises WireError if the peer would refuse it: a node must not send a hello that it would not
-    accept."""
-    frame = _frame(msgspec.structs.asdict(hello), HELLO_BYTES_MAX)
+    """Encode a hello as one frame. Raise WireError if a peer would refuse it."""
+    frame = _encode_frame(msgspec.structs.asdict(hello), HELLO_BYTES_MAX)
     decode_hello(frame[_LENGTH.size :])
     return frame
 
 
 def decode_hello(document: bytes) -> Hello:
-    """The hello in a link's first frame. Raises WireError."""
-    said = _unpack(document)
-    version = said.pop("protocol", 1) if isinstance(said, dict) else 1
+    """Decode the hello in a link's first frame. Raise WireError if it is invalid or of another protocol version."""
+    fields = _unpack(document)
+    version = fields.pop("protocol", 1) if isinstance(fields, dict) else 1
     if version != PROTOCOL:
         raise WireError(
             f"hello: the peer speaks version {reprlib.repr(version)} of the protocol between nodes, this node version "
             f"{PROTOCOL}; upgrade the node with the lower one first"
         )
     try:
-        return msgspec.convert(said, Hello, strict=True)
+        return msgspec.convert(fields, Hello, strict=True)
     except msgspec.ValidationError as error:
         raise WireError(f"hello: {error}") from None
 
@@ -290,7 +297,7 @@ class FrameReader:
         del self._received[:start]
 
 
-def _frame(value: object, limit: int) -> bytes:
+def _encode_frame(value: object, limit: int) -> bytes:
     document = msgpack.packb(value, use_bin_type=True)
     if len(document) > limit:
         raise WireError(f"a frame of {len(document)} bytes where at most {limit} are accepted")
@@ -305,7 +312,7 @@ def _unpack(document: bytes) -> object:
             document,
             use_list=False,
             strict_map_key=True,
-            object_pairs_hook=_without_duplicates,
+            object_pairs_hook=_reject_duplicate_keys,
             max_array_len=ENTRIES_MAX,
             max_map_len=64,
             max_bin_len=COMMAND_BYTES_MAX,
@@ -320,7 +327,7 @@ def _unpack(document: bytes) -> object:
         raise WireError(f"not one msgpack document ({type(error).__name__})") from None
 
 
-def _without_duplicates(pairs: list[tuple[object, object]]) -> dict[object, object]:
+def _reject_duplicate_keys(pairs: list[tuple[object, object]]) -> dict[object, object]:
     unique = dict(pairs)
     if len(unique) != len(pairs):
         raise WireError("a map with a key given twice")

@@ -1,1 +1,1 @@
-"""What a node stores: one RocksDB, its in-memory version for tests, and the witness file beside it."""
+"""Stores a node's data: the RocksDB store and its in-memory version, snapshots, backups, history and archive."""

@@ -1,7 +1,7 @@
-"""Files that only grow, line by line, for an outbox that writes to a file.
+"""Appends lines durably to a file, for an outbox whose sink is a file.
 
-When `append` returns, its lines and all earlier ones are on disk. After a crash, the next `append` cuts off a
-half-written last line; its writer was never told that it was stored, and writes it again. The file is opened anew for
+When `append_lines` returns, its lines and all earlier ones are on disk. After a crash, the next `append_lines` cuts off
+a half-written last line; its writer was never told that it was stored, and writes it again. The file is opened anew for
 each write, so it may be moved away while the node runs. A file that would grow beyond its limit is moved to `NAME.1`,
 in place of the one that was there. A failed write raises and never ends the process: it says nothing about the node's
 own store.
@@ -23,10 +23,10 @@ _CHUNK = 64 << 10
 
 
 class FileLines:
-    """Appends lines to a file."""
+    """Appends lines durably to a file on disk, using a thread."""
 
     def __init__(self, path: Path, bytes_max: int = 0) -> None:
-        """0 sets no limit."""
+        """Create the appender. The file is rotated when it would exceed ``bytes_max``; 0 means never."""
         self._path, self._bytes_max = path, bytes_max
         self._working: asyncio.Future[None] | None = None
 
@@ -38,19 +38,21 @@ class FileLines:
         """
         if self._working is not None:
             await asyncio.wait([self._working])
-        self._working = asyncio.get_running_loop().run_in_executor(None, append, self._path, lines, self._bytes_max)
+        self._working = asyncio.get_running_loop().run_in_executor(
+            None, append_lines, self._path, lines, self._bytes_max
+        )
         self._working.add_done_callback(lambda done: done.cancelled() or done.exception())  # or asyncio logs it
         await asyncio.shield(self._working)
 
 
 class MemoryLines:
-    """The in-memory version, for tests. `cut_off` simulates a power cut during a write."""
+    """An in-memory replacement for `FileLines`, for tests. `cut_off` simulates a power cut during a write."""
 
     def __init__(self) -> None:
         self.content = b""
 
     async def append(self, lines: bytes) -> None:
-        """As `FileLines.append`."""
+        """Append whole lines, after cutting off a half-written last line."""
         self.content = self.content[: self.content.rfind(b"\n") + 1] + lines
 
     def cut_off(self, size: int) -> None:
@@ -58,21 +60,21 @@ class MemoryLines:
         self.content = self.content[:size]
 
 
-Lines = FileLines | MemoryLines
-"""A place to append lines to."""
+LineAppender = FileLines | MemoryLines
+"""Appends lines to a file on disk or in memory."""
 
 
-def append(path: Path, lines: bytes, bytes_max: int = 0) -> None:
-    """As `FileLines.append`, in this thread."""
+def append_lines(path: Path, lines: bytes, bytes_max: int = 0) -> None:
+    """Append whole lines durably to the file, in the calling thread. Rotate it if it would exceed ``bytes_max``."""
     path = path.resolve()  # a symbolic link stays, and its target is rotated
     if bytes_max and path.exists() and path.stat().st_size + len(lines) > bytes_max:
         _rotate(path)
     with open(os.open(path, os.O_RDWR | os.O_CREAT, 0o640), "r+b", buffering=0) as file:
-        end = _end_of_lines(file)
+        end = _find_end_of_last_line(file)
         file.truncate(end)
         file.seek(end)
         try:
-            _write(file, lines)
+            _write_all(file, lines)
             system.sync(file.fileno())
             if end == 0:  # the file may be new
                 durable.sync_names(path.parent)
@@ -83,20 +85,20 @@ def append(path: Path, lines: bytes, bytes_max: int = 0) -> None:
 
 
 def _rotate(path: Path) -> None:
-    """Rename the file, keeping only its complete lines."""
+    """Rename the file to `NAME.1`, keeping only its complete lines."""
     with path.open("r+b") as file:
-        file.truncate(_end_of_lines(file))
+        file.truncate(_find_end_of_last_line(file))
     path.replace(path.with_name(f"{path.name}.1"))
 
 
-def _write(file: BinaryIO, data: bytes) -> None:
+def _write_all(file: BinaryIO, data: bytes) -> None:
     rest = memoryview(data)
     while rest:
         rest = rest[file.write(rest) :]
 
 
-def _end_of_lines(file: BinaryIO) -> int:
-    """Where the last whole line ends."""
+def _find_end_of_last_line(file: BinaryIO) -> int:
+    """Return the offset just after the file's last line feed, or 0 if it has none."""
     end = file.seek(0, os.SEEK_END)
     while end > 0:
         start = max(0, end - _CHUNK)

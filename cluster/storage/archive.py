@@ -1,4 +1,6 @@
-"""The archive: records and tasks that have left the nodes, as gzip files with one JSON object per line.
+"""Writes and reads the archive, which holds records and tasks that retention has removed from the nodes.
+
+The files are compressed with gzip, and have one JSON object per line.
 
 ```text
 FOLDER/CLUSTER_ID/PROJECT/
@@ -40,42 +42,42 @@ T = TypeVar("T")
 
 
 class TaskKind(Enum):
-    """The two kinds of tasks that leave the nodes. The value begins the names of their files."""
+    """The two kinds of tasks that can be archived. The value is the prefix of their files' names."""
 
     BOARD = "tasks"
     COUNCIL = "results"
 
     @property
-    def removal(self) -> str:
+    def removal_transition(self) -> str:
         """The transition that removes such tasks."""
         return "TASKS_REMOVED" if self is TaskKind.BOARD else "RESULTS_REMOVED"
 
 
-class File(NamedTuple):
-    """A file to write: its path below the cluster's folder, and its content before compression."""
+class ArchiveFile(NamedTuple):
+    """A file to write to the archive: its path below the cluster's folder, and its lines before compression."""
 
     path: PurePosixPath
     lines: Sequence[bytes]
 
 
-def records_file(project: str, first: int, steps: Sequence[StoredStep]) -> File:
-    """The file with these steps, of which the first has the sequence number ``first``."""
+def build_records_file(project: str, first: int, steps: Sequence[StoredStep]) -> ArchiveFile:
+    """Build the archive file for consecutive steps of a project, starting at the sequence number ``first``."""
     lines = [
         b'{"record":%b,"decision":%b%b}\n' % (record, decided, b',"submission":' + submitted if submitted else b"")
         for record, decided, submitted in steps
     ]
-    return File(PurePosixPath(project, f"records-{first:012}-{first + len(steps) - 1:012}.jsonl.gz"), lines)
+    return ArchiveFile(PurePosixPath(project, f"records-{first:012}-{first + len(steps) - 1:012}.jsonl.gz"), lines)
 
 
-def task_line(name: str, task: BoardTask | FinishedTask) -> bytes:
-    """The line of one task."""
+def encode_task_line(name: str, task: BoardTask | FinishedTask) -> bytes:
+    """Encode one task as a line of an archive file."""
     return canonical.encode({"id": name, "task": task}) + b"\n"
 
 
-def tasks_file(project: str, seq: int, lines: Sequence[bytes], kind: TaskKind = TaskKind.BOARD) -> File:
-    """The file with tasks as they were after the record ``seq``."""
+def build_tasks_file(project: str, seq: int, lines: Sequence[bytes], kind: TaskKind = TaskKind.BOARD) -> ArchiveFile:
+    """Build the archive file for the encoded tasks of a project, as they were after the record ``seq``."""
     content = digest_bytes(b"".join(lines)).hex()[:12]
-    return File(PurePosixPath(project, f"{kind.value}-{seq:012}-{content}.jsonl.gz"), lines)
+    return ArchiveFile(PurePosixPath(project, f"{kind.value}-{seq:012}-{content}.jsonl.gz"), lines)
 
 
 # --- folders ----------------------------------------------------------------------------------------------------------
@@ -85,34 +87,38 @@ class DiskFolder:
     """An archive on a disk. The folder itself is never created: if it is missing, its disk may not be mounted."""
 
     def __init__(self, path: Path, node_id: str = "") -> None:
-        """Only a node that writes needs to give its name."""
+        """Open the archive at ``path``. Only a node that writes needs ``node_id``, which names its temporary files."""
         self.path, self._node_id = path, node_id
 
     async def prepare(self, cluster_id: str) -> None:
-        """Create the cluster's folder. Raises OSError if that is not possible."""
-        await self._in_thread(cluster_id, ())
+        """Create the cluster's folder in the archive. Raise OSError if that is not possible."""
+        await self._write_in_thread(cluster_id, ())
 
-    async def write(self, cluster_id: str, file: File) -> None:
+    async def write(self, cluster_id: str, file: ArchiveFile) -> None:
         """Write a file durably. After an OSError, nothing of it is left."""
-        await self._in_thread(cluster_id, (file,))
+        await self._write_in_thread(cluster_id, (file,))
 
-    async def _in_thread(self, cluster_id: str, files: Sequence[File]) -> None:
-        """A thread of its own: a network disk that hangs must hold up neither snapshots nor the end of the process."""
+    async def _write_in_thread(self, cluster_id: str, files: Sequence[ArchiveFile]) -> None:
+        """Write the files in a new daemon thread.
+
+        A shared thread pool will not do: a network disk that hangs must hold up neither snapshots nor the end of the
+        process.
+        """
         done: Future[None] = Future()
         done.set_running_or_notify_cancel()
 
-        def work() -> None:
+        def write_and_report() -> None:
             try:
-                self._write(self.path / cluster_id, files)
+                self._write_files(self.path / cluster_id, files)
             except Exception as error:
                 done.set_exception(error)
             else:
                 done.set_result(None)
 
-        threading.Thread(target=work, name="archive", daemon=True).start()
+        threading.Thread(target=write_and_report, name="archive", daemon=True).start()
         await asyncio.wrap_future(done)
 
-    def _write(self, home: Path, files: Sequence[File]) -> None:
+    def _write_files(self, home: Path, files: Sequence[ArchiveFile]) -> None:
         _make_directory(home)
         for file in files:
             path = home / file.path
@@ -122,18 +128,18 @@ class DiskFolder:
                 draft.touch(mode=0o640)
                 draft.write_bytes(gzip.compress(b"".join(file.lines), compresslevel=6, mtime=0))
 
-    def names(self, cluster_id: str, project: str) -> list[str]:
-        """The names in a project's folder; none if there is no such folder."""
+    def list_files(self, cluster_id: str, project: str) -> list[str]:
+        """Return the names of the files in a project's folder, or an empty list if there is no such folder."""
         folder = self.path / cluster_id / project
         return [each.name for each in folder.iterdir()] if folder.is_dir() else []
 
     def read(self, path: PurePosixPath) -> bytes:
-        """The compressed content of a file, by its path below the folder."""
+        """Return the compressed content of a file, given its path below the archive's folder."""
         return (self.path / path).read_bytes()
 
 
 class MemoryFolder:
-    """The in-memory version, for the simulation. While it has an ``error``, every write raises that."""
+    """An in-memory archive for the simulation. While ``error`` is set, every write raises it."""
 
     def __init__(self) -> None:
         self.files: dict[PurePosixPath, bytes] = {}
@@ -143,41 +149,43 @@ class MemoryFolder:
         if self.error is not None:
             raise self.error
 
-    async def write(self, cluster_id: str, file: File) -> None:
+    async def write(self, cluster_id: str, file: ArchiveFile) -> None:
         await self.prepare(cluster_id)
         self.files[cluster_id / file.path] = gzip.compress(b"".join(file.lines), compresslevel=1, mtime=0)
 
-    def names(self, cluster_id: str, project: str) -> list[str]:
+    def list_files(self, cluster_id: str, project: str) -> list[str]:
         return [path.name for path in self.files if path.parts[:2] == (cluster_id, project)]
 
     def read(self, path: PurePosixPath) -> bytes:
         return self.files[path]
 
 
-Folder = DiskFolder | MemoryFolder
+ArchiveFolder = DiskFolder | MemoryFolder
 """Where an archive is kept."""
-OpenFolder = Callable[[Path, str], Folder]
-"""Gives the folder at a path, for the node with this name."""
+OpenFolder = Callable[[Path, str], ArchiveFolder]
+"""Opens the archive at a path, for the node with the given name."""
 
 
 def _make_directory(path: Path) -> None:
     path.mkdir(mode=0o750, exist_ok=True)
-    durable.sync_names(path.parent)  # also if it is there: whoever made it may have been killed before this
+    durable.sync_names(path.parent)  # sync even if it existed: its creator may have been killed before the sync
 
 
 # --- reading ----------------------------------------------------------------------------------------------------------
 
 
-class Writer(NamedTuple):
-    """A cluster whose files belong to a history. If another was restored from it, only its steps up to the log index
-    ``restored_at`` do."""
+class ArchivingCluster(NamedTuple):
+    """A cluster that has written part of a project's archive.
+
+    If another cluster was restored from it, only its steps up to the log index ``restored_at`` are valid.
+    """
 
     cluster_id: str
     restored_at: int | None = None
 
 
 class ArchivedStep(NamedTuple):
-    """A step, and the file from which it was read."""
+    """A step that was read from the archive, with its sequence number and the path of its file."""
 
     seq: int
     step: StoredStep
@@ -195,62 +203,71 @@ class _TaskLine(msgspec.Struct, forbid_unknown_fields=True):
     task: dict[str, Any]
 
 
-def steps_of(folder: Folder, writers: Sequence[Writer], project: str, start: int = 1) -> Iterator[ArchivedStep]:
-    """A project's archived steps from the sequence number ``start`` on, in order and each once. There may be gaps.
+def read_steps(
+    folder: ArchiveFolder, writers: Sequence[ArchivingCluster], project: str, start: int = 1
+) -> Iterator[ArchivedStep]:
+    """Yield a project's archived steps from the sequence number ``start`` on, in order and each once.
+
+    There may be gaps.
 
     Raises:
         Corrupt: a file is damaged, does not have the records that its name says, or contradicts another.
     """
     files = sorted(
-        (int(found[1]), int(found[2]), place, name)
+        (int(matched[1]), int(matched[2]), place, name)
         for place, writer in enumerate(writers)
-        for name in folder.names(writer.cluster_id, project)
-        if (found := _RECORDS.fullmatch(name)) and int(found[2]) >= start
+        for name in folder.list_files(writer.cluster_id, project)
+        if (matched := _RECORDS.fullmatch(name)) and int(matched[2]) >= start
     )
-    seen: dict[int, ArchivedStep] = {}
+    previous_steps: dict[int, ArchivedStep] = {}
     for first, last, place, name in files:
         cluster_id, restored_at = writers[place]
-        seen = {seq: each for seq, each in seen.items() if seq >= first}
-        for index, each in _steps_in(folder, PurePosixPath(cluster_id, project, name), range(first, last + 1)):
+        previous_steps = {seq: each for seq, each in previous_steps.items() if seq >= first}
+        for index, each in _read_step_file(folder, PurePosixPath(cluster_id, project, name), range(first, last + 1)):
             if restored_at is not None and index > restored_at:
                 break
-            earlier = seen.setdefault(each.seq, each)
+            earlier = previous_steps.setdefault(each.seq, each)
             if earlier.step != each.step:
                 raise Corrupt(f"{earlier.path} and {each.path} differ in record {each.seq}")
             if earlier is each and each.seq >= start:
                 yield each
 
 
-def _steps_in(folder: Folder, path: PurePosixPath, named: range) -> list[tuple[int, ArchivedStep]]:
-    """The steps of one file, each with its log index."""
+def _read_step_file(folder: ArchiveFolder, path: PurePosixPath, expected_seqs: range) -> list[tuple[int, ArchivedStep]]:
+    """Read the steps in one archive file, each with its log index. Raise Corrupt unless it has the expected ones."""
     steps = [
         StoredStep(bytes(line.record), bytes(line.decision), bytes(line.submission) or None)
-        for line in _lines(folder, path, _StepLine)
+        for line in _read_lines(folder, path, _StepLine)
     ]
     try:
         records = [wal.decode(step.record) for step in steps]
     except Corrupt as error:
         raise Corrupt(f"{path}: {error}") from None
-    if len(records) != len(named) or any(record.seq != seq for record, seq in zip(records, named, strict=True)):
-        raise Corrupt(f"{path} does not have exactly the records {named[0]} to {named.stop - 1}")
+    if len(records) != len(expected_seqs) or any(
+        record.seq != seq for record, seq in zip(records, expected_seqs, strict=True)
+    ):
+        raise Corrupt(f"{path} does not have exactly the records {expected_seqs[0]} to {expected_seqs.stop - 1}")
     return [(record.index, ArchivedStep(record.seq, step, path)) for record, step in zip(records, steps, strict=True)]
 
 
-def task_files(
-    folder: Folder, cluster_id: str, project: str, kind: TaskKind = TaskKind.BOARD
+def list_task_files(
+    folder: ArchiveFolder, cluster_id: str, project: str, kind: TaskKind = TaskKind.BOARD
 ) -> list[tuple[int, PurePosixPath]]:
-    """The files with a project's tasks, oldest first, each with the sequence number at which they were read."""
+    """Return the archive files with a project's tasks, oldest first.
+
+    Each comes with the project's sequence number at the time when the tasks were read.
+    """
     pattern = re.compile(rf"{kind.value}-(\d{{12,}})-[0-9a-f]{{12}}\.jsonl\.gz")
-    found = filter(None, map(pattern.fullmatch, folder.names(cluster_id, project)))
-    return sorted((int(each[1]), PurePosixPath(cluster_id, project, each[0])) for each in found)
+    matched = filter(None, map(pattern.fullmatch, folder.list_files(cluster_id, project)))
+    return sorted((int(each[1]), PurePosixPath(cluster_id, project, each[0])) for each in matched)
 
 
-def tasks_in(folder: Folder, path: PurePosixPath) -> dict[str, dict[str, Any]]:
-    """The tasks in a file, by their ids. Raises Corrupt if it is damaged."""
-    return {line.id: line.task for line in _lines(folder, path, _TaskLine)}
+def read_tasks(folder: ArchiveFolder, path: PurePosixPath) -> dict[str, dict[str, Any]]:
+    """Read the tasks in an archive file, by their ids. Raise Corrupt if the file is damaged."""
+    return {line.id: line.task for line in _read_lines(folder, path, _TaskLine)}
 
 
-def _lines(folder: Folder, path: PurePosixPath, kind: type[T]) -> list[T]:
+def _read_lines(folder: ArchiveFolder, path: PurePosixPath, kind: type[T]) -> list[T]:
     try:
         return msgspec.json.Decoder(kind).decode_lines(gzip.decompress(folder.read(path)))
     except (OSError, EOFError, zlib.error, *UNREADABLE) as error:

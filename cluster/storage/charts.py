@@ -1,4 +1,4 @@
-"""The statecharts in the files of this build."""
+"""Loads the statecharts that are packaged with this build."""
 
 from __future__ import annotations
 
@@ -9,8 +9,9 @@ from swoosh.chart import Chart, load_chart
 
 
 def packaged_chart() -> Chart:
-    """The chart of this build, with every released one. Its own is in the package, or at the top of the repository when
-    the source tree itself runs.
+    """Load the statechart of this build, together with all released ones.
+
+    The current one is in the package, or at the top of the repository when SWOOSH runs from its source tree.
 
     Raises:
         ChartError: a file is not a valid chart.

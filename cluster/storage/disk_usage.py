@@ -1,4 +1,4 @@
-"""Measures what takes the disk of a node.
+"""Measures how much disk space each part of a node's data takes.
 
 RocksDB knows the size of each family without reading the disk. The directories are listed in a thread, which reads only
 the sizes of files and never touches the store. A snapshot consists mostly of hard links to the store's table files, so
@@ -20,8 +20,8 @@ from cluster.storage.kv import Family, RocksKeyValue
 _BLOCK_BYTES = 512
 
 
-class Part(StrEnum):
-    """What a node uses its disk for."""
+class DiskCategory(StrEnum):
+    """A kind of data for which a node uses disk space."""
 
     RECORDS = "records"
     KEYS = "keys"
@@ -34,43 +34,43 @@ class Part(StrEnum):
 
 
 FAMILIES = {
-    Part.RECORDS: (Family.WAL, Family.DECISION, Family.SUBMISSION),
-    Part.KEYS: (Family.LEDGER,),
-    Part.STATE: (Family.PROJECT, Family.HEAD, Family.REGISTRY, Family.OUTBOX, Family.META),
-    Part.LOG: (Family.LOG,),
+    DiskCategory.RECORDS: (Family.WAL, Family.DECISION, Family.SUBMISSION),
+    DiskCategory.KEYS: (Family.LEDGER,),
+    DiskCategory.STATE: (Family.PROJECT, Family.HEAD, Family.REGISTRY, Family.OUTBOX, Family.META),
+    DiskCategory.LOG: (Family.LOG,),
 }
 
 
 class DiskUsage(msgspec.Struct, frozen=True):
-    """The bytes of each part, and RocksDB's estimate of the store's size after a full compaction."""
+    """The bytes on disk for each kind of data, and RocksDB's estimate of the store's size after a full compaction."""
 
-    parts: dict[Part, int]
+    parts: dict[DiskCategory, int]
     live_bytes: int
 
 
-async def measure(kv: RocksKeyValue, *, store: Path, snapshots: Path, history: Path) -> DiskUsage:
-    """What the store ``kv`` and these directories take. A directory need not exist."""
+async def measure_disk_usage(kv: RocksKeyValue, *, store: Path, snapshots: Path, history: Path) -> DiskUsage:
+    """Measure the disk space of the store ``kv`` and of these directories. A directory need not exist."""
     sizes = {family: kv.size(family) for family in Family}
     parts = {part: sum(sizes[family].tables for family in families) for part, families in FAMILIES.items()}
-    of_store, of_snapshots, of_history = await asyncio.to_thread(_sizes, store, snapshots, history)
+    of_store, of_snapshots, of_history = await asyncio.to_thread(_measure_directories, store, snapshots, history)
     other = max(0, of_store - sum(parts.values()))  # a compaction may have ended in between
-    parts |= {Part.SNAPSHOTS: of_snapshots, Part.HISTORY: of_history, Part.OTHER: other}
+    parts |= {DiskCategory.SNAPSHOTS: of_snapshots, DiskCategory.HISTORY: of_history, DiskCategory.OTHER: other}
     return DiskUsage(parts, sum(size.live for size in sizes.values()))
 
 
-def _sizes(*directories: Path) -> list[int]:
-    """The bytes that the files below each directory take. A file with several names counts for the first."""
-    seen: set[tuple[int, int]] = set()
+def _measure_directories(*directories: Path) -> list[int]:
+    """Return the bytes that the files below each directory take. Hard links count only for the first directory."""
+    counted_inodes: set[tuple[int, int]] = set()
 
-    def size_of(top: Path) -> int:
+    def measure_tree(top: Path) -> int:
         size = 0
         for directory, _, names in os.walk(top):
             for name in names:
                 with suppress(OSError):  # it was deleted meanwhile
                     file = os.lstat(f"{directory}/{name}")
-                    if (file.st_dev, file.st_ino) not in seen:
-                        seen.add((file.st_dev, file.st_ino))
+                    if (file.st_dev, file.st_ino) not in counted_inodes:
+                        counted_inodes.add((file.st_dev, file.st_ino))
                         size += file.st_blocks * _BLOCK_BYTES
         return size
 
-    return [size_of(directory) for directory in directories]
+    return [measure_tree(directory) for directory in directories]

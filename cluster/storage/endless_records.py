@@ -21,26 +21,26 @@ BLOCK = 32_768
 _HEADER = struct.Struct("<IHB")  # checksum, length, type
 
 
-def disarm(store: Path) -> None:
-    """Change the type of every such record in the files that RocksDB reads when it opens a store."""
+def invalidate_endless_records(store: Path) -> None:
+    """Give an invalid type to each record that RocksDB would read for ever, in a store's logs and its MANIFEST."""
     for path in (*store.glob("MANIFEST-*"), *store.glob("*.log")):
         with suppress(FileNotFoundError):  # a node that has the store open removes files; RocksDB then sees its lock
-            _disarm(path)
+            _invalidate_in_file(path)
 
 
-def _disarm(path: Path) -> None:
+def _invalidate_in_file(path: Path) -> None:
     if path.stat().st_size:
         with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
-            found = list(_endless(content))
-        if found:
+            offsets = list(_find_endless_records(content))
+        if offsets:
             with path.open("r+b") as damaged:
-                for position in found:
+                for position in offsets:
                     damaged.seek(position)
                     damaged.write(bytes([WRONG]))
 
 
-def _endless(content: mmap.mmap) -> Iterator[int]:
-    """Where the types of such records are."""
+def _find_endless_records(content: mmap.mmap) -> Iterator[int]:
+    """Yield the offset of the type byte of each record that RocksDB would read for ever."""
     position, end = 0, len(content) - _HEADER.size
     while position <= end:
         left = BLOCK - position % BLOCK

@@ -1,4 +1,4 @@
-"""An archive of log entries that the Raft log no longer has, from which earlier states are computed.
+"""Keeps the log entries that the Raft log no longer has, so that earlier states can be reconstructed.
 
 ```text
 history/
@@ -53,22 +53,22 @@ LENGTH_BYTES = 4
 _MARK = re.compile(r"(\d+)-(\d+)")
 _FILE = re.compile(rf"{_MARK.pattern}/({STATE}|{_MARK.pattern}){re.escape(SUFFIX)}")
 
-Entry = tuple[int, int, bytes | None]
+HistoryEntry = tuple[int, int, bytes | None]
 """Index, term and data of a log entry. The data of one of Raft's own no-ops is None."""
 
 
-class Limits(NamedTuple):
-    """How much is kept: bytes, and microseconds between the oldest entry and the newest."""
+class HistoryLimits(NamedTuple):
+    """The limits of the history: its size in bytes, and the microseconds between its oldest and newest entry."""
 
     size: int = 1 << 30
     age_us: int = 3_650 * DAY_US
 
 
-LIMITS = Limits()
+LIMITS = HistoryLimits()
 
 
-class Mark(msgspec.Struct, frozen=True, order=True):
-    """A place in the log: the index of an entry, and the newest stamp up to it in microseconds."""
+class LogMark(msgspec.Struct, frozen=True, order=True):
+    """A position in the log: the index of an entry, and the newest timestamp up to it in microseconds."""
 
     index: int
     stamp_us: int
@@ -77,80 +77,82 @@ class Mark(msgspec.Struct, frozen=True, order=True):
         return f"{self.index}-{self.stamp_us}"
 
 
-class Part(NamedTuple):
-    """A state, and the entries that follow it up to each mark in ``logs``."""
+class HistoryPart(NamedTuple):
+    """One directory of the history. It holds a state, and files with the entries up to each position in ``logs``."""
 
     path: Path
-    begin: Mark
-    logs: tuple[Mark, ...]
+    begin: LogMark
+    logs: tuple[LogMark, ...]
 
     @property
-    def end(self) -> Mark:
-        """The last entry that is kept here."""
+    def end(self) -> LogMark:
+        """The position of the last log entry in this part."""
         return self.logs[-1] if self.logs else self.begin
 
     @property
     def size(self) -> int:
-        """Bytes on disk."""
+        """The bytes that this part's files take on disk."""
         return sum(file.stat().st_size for file in self.path.iterdir())
 
 
-class Opening(msgspec.Struct, frozen=True):
-    """What a state's file begins with."""
+class StateHeader(msgspec.Struct, frozen=True):
+    """The start of a history's state file: the position of the state in the log, and all facts."""
 
     position: Position
     facts: tuple[bytes, ...]
 
 
 class History:
-    """The parts in a directory, which need not exist yet."""
+    """The old log entries and states of a node, stored in parts in a directory that need not exist yet."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
 
-    def parts(self) -> list[Part]:
-        """Every part, oldest first."""
-        found = (
-            Part(path, begin, tuple(sorted(filter(None, map(_mark_of, path.iterdir())))))
+    def parts(self) -> list[HistoryPart]:
+        """Return all complete parts of the history, oldest first."""
+        parts = (
+            HistoryPart(path, begin, tuple(sorted(filter(None, map(_parse_mark, path.iterdir())))))
             for path in (self.directory.iterdir() if self.directory.is_dir() else ())
-            if (begin := _mark_of(path)) is not None and (path / (STATE + SUFFIX)).exists()
+            if (begin := _parse_mark(path)) is not None and (path / (STATE + SUFFIX)).exists()
         )
-        return sorted(found, key=lambda part: part.begin)
+        return sorted(parts, key=lambda part: part.begin)
 
     # --- writing ------------------------------------------------------------------------------------------------------
 
-    def begin(self, store: Store) -> None:
-        """Begin a part with the state in a store."""
+    def start_part(self, store: Store) -> None:
+        """Start a new part of the history with the current state of a store."""
         position = store.position()
-        path = self.directory / str(Mark(position.index, position.stamp_us))
+        path = self.directory / str(LogMark(position.index, position.stamp_us))
         path.mkdir(parents=True, exist_ok=True)
-        with _written(path / (STATE + SUFFIX)) as file:
-            file.write(frame_of(Opening(position, tuple(map(canonical.encode, store.facts())))))
+        with _open_for_writing(path / (STATE + SUFFIX)) as file:
+            file.write(encode_frame(StateHeader(position, tuple(map(canonical.encode, store.facts())))))
             for name, _ in store.projects():
-                file.write(frame_of(name))
-                file.write(frame_of(store.rows(name)))
+                file.write(encode_frame(name))
+                file.write(encode_frame(store.rows(name)))
         kv.sync_directory(self.directory)
 
-    def add(self, entries: Iterable[Entry], upto: Position) -> None:
-        """Add the entries that follow the newest one, up to ``upto``."""
-        with _written(self.parts()[-1].path / f"{Mark(upto.index, upto.stamp_us)}{SUFFIX}") as file:
+    def append_entries(self, entries: Iterable[HistoryEntry], upto: Position) -> None:
+        """Write the entries that follow the newest one, up to ``upto``, to a new file in the newest part."""
+        with _open_for_writing(self.parts()[-1].path / f"{LogMark(upto.index, upto.stamp_us)}{SUFFIX}") as file:
             for entry in entries:
-                file.write(frame_of(entry))
+                file.write(encode_frame(entry))
 
-    def is_full(self) -> bool:
-        """Whether the newest part has so many entries that the next ones need a new part."""
+    def needs_new_part(self) -> bool:
+        """Return whether the newest part has so many entries that the next ones need a new part."""
         part = self.parts()[-1]
         state = (part.path / (STATE + SUFFIX)).stat().st_size
         return part.size - state > max(PART_BYTES_MIN, state)
 
     def prune(self, size: int, since_us: int) -> None:
-        """Remove the oldest parts while all together take more than ``size`` bytes, or end before ``since_us``. The
-        newest part stays. While the history is ``held``, all stay until the next call. Also removes what a killed
-        process had begun to write or to remove."""
+        """Remove the oldest parts while the history exceeds ``size`` bytes, or while they end before ``since_us``.
+
+        The newest part always stays, and nothing is removed while `prevent_removal` is in effect. What a killed process
+        had begun to write or to remove is removed as well.
+        """
         parts = self.parts()
         total = sum(part.size for part in parts)
-        with suppress(BlockingIOError), self._locked(fcntl.LOCK_EX | fcntl.LOCK_NB):
-            for path in filter(_mark_of, self.directory.iterdir()):
+        with suppress(BlockingIOError), self._lock_directory(fcntl.LOCK_EX | fcntl.LOCK_NB):
+            for path in filter(_parse_mark, self.directory.iterdir()):
                 if not (path / (STATE + SUFFIX)).exists():
                     shutil.rmtree(path, ignore_errors=True)
             for draft in self.directory.glob(f"*/*{durable.DRAFT}"):
@@ -163,36 +165,39 @@ class History:
                 shutil.rmtree(part.path)
 
     def remove_before(self, index: int) -> None:
-        """Remove, durably, every part that begins before an entry, also those that are incomplete or ``held``."""
+        """Durably remove every part that begins before the log index, even if it is incomplete or being copied."""
         if not self.directory.is_dir():
             return
         for path in self.directory.iterdir():
-            if (begin := _mark_of(path)) is not None and begin.index < index:
+            if (begin := _parse_mark(path)) is not None and begin.index < index:
                 (path / (STATE + SUFFIX)).unlink(missing_ok=True)
                 shutil.rmtree(path)
         kv.sync_directory(self.directory)
 
     # --- copying ------------------------------------------------------------------------------------------------------
 
-    def held(self) -> AbstractContextManager[None]:
-        """Within this block no process removes a part. Raises BlockingIOError while one does."""
-        return self._locked(fcntl.LOCK_SH | fcntl.LOCK_NB)
+    def prevent_removal(self) -> AbstractContextManager[None]:
+        """Keep all processes from pruning the history within this block.
 
-    def names(self) -> list[str]:
-        """Every file, oldest first, by its path below the directory."""
+        Raise BlockingIOError if one is pruning now.
+        """
+        return self._lock_directory(fcntl.LOCK_SH | fcntl.LOCK_NB)
+
+    def list_files(self) -> list[str]:
+        """Return the paths of all files of the history, relative to its directory and oldest first."""
         return [f"{part.path.name}/{file}{SUFFIX}" for part in self.parts() for file in (STATE, *part.logs)]
 
     def copy_to(self, directory: Path) -> None:
-        """Copy every file into a new directory, synced."""
+        """Copy all files of the history into a new directory, and sync them."""
         directory.mkdir()
-        for name in self.names():
+        for name in self.list_files():
             (directory / name).parent.mkdir(exist_ok=True)
             kv.sync_file(Path(shutil.copyfile(self.directory / name, directory / name)))
         for path in (*directory.iterdir(), directory):
             kv.sync_directory(path)
 
     @contextmanager
-    def _locked(self, operation: int) -> Iterator[None]:
+    def _lock_directory(self, operation: int) -> Iterator[None]:
         self.directory.mkdir(exist_ok=True)
         handle = os.open(self.directory, os.O_RDONLY)
         try:
@@ -202,60 +207,60 @@ class History:
             os.close(handle)
 
 
-def is_name(text: str) -> bool:
-    """Whether a file of a history can have this name."""
+def is_history_file_name(text: str) -> bool:
+    """Return whether a relative path has the form that the files of a history have."""
     return _FILE.fullmatch(text) is not None
 
 
-def begin_of(name: str) -> Mark | None:
-    """Where the part begins to which a file belongs."""
-    return _mark_of(Path(name).parent)
+def parse_part_start(name: str) -> LogMark | None:
+    """Return the log position at which the part that holds this file begins, or None if the path has none."""
+    return _parse_mark(Path(name).parent)
 
 
 # --- reading ----------------------------------------------------------------------------------------------------------
 
 
-def state_of(part: Part, wanted: frozenset[str]) -> tuple[Opening, list[Row]]:
-    """The state that a part begins with: its facts, and the rows of the projects that are wanted.
+def read_state(part: HistoryPart, wanted: frozenset[str]) -> tuple[StateHeader, list[Row]]:
+    """Read the state with which a part begins. Return its header, and the rows of the wanted projects.
 
     Raises:
         Corrupt: the file is damaged.
     """
-    with _read(part.path / (STATE + SUFFIX)) as frames:
-        opening, rows = _decoded(next(frames), Opening), list[Row]()
+    with _open_frames(part.path / (STATE + SUFFIX)) as frames:
+        opening, rows = _decode_frame(next(frames), StateHeader), list[Row]()
         for name in frames:
-            held = next(frames)
-            if _decoded(name, str) in wanted:
-                rows += _decoded(held, list[Row])
+            encoded_rows = next(frames)
+            if _decode_frame(name, str) in wanted:
+                rows += _decode_frame(encoded_rows, list[Row])
     return opening, rows
 
 
-def entries_of(part: Part) -> Iterator[Entry]:
-    """The entries of a part, in order.
+def read_entries(part: HistoryPart) -> Iterator[HistoryEntry]:
+    """Yield the log entries of a part of the history, in order.
 
     Raises:
         Corrupt: a file is damaged.
     """
     for mark in part.logs:
-        with _read(part.path / f"{mark}{SUFFIX}") as frames:
+        with _open_frames(part.path / f"{mark}{SUFFIX}") as frames:
             for frame in frames:
-                yield _decoded(frame, Entry)
+                yield _decode_frame(frame, HistoryEntry)
 
 
 # --- frames: how values follow each other in a file or a pipe ---------------------------------------------------------
 
 
-def frame_of(value: object) -> bytes:
-    """The bytes of one value, with their length before them."""
+def encode_frame(value: object) -> bytes:
+    """Encode a value as msgpack, and prefix it with its length."""
     data = msgspec.msgpack.encode(value)
     return len(data).to_bytes(LENGTH_BYTES) + data
 
 
-def frames_in(read: Callable[[int], bytes]) -> Iterator[bytes]:
-    """Every value in what ``read`` returns, still encoded.
+def read_frames(read: Callable[[int], bytes]) -> Iterator[bytes]:
+    """Read length-prefixed frames with ``read`` until it returns nothing, and yield the encoded value of each.
 
     Raises:
-        Corrupt: the file ends within one.
+        Corrupt: the data ends in the middle of a frame.
     """
     while head := read(LENGTH_BYTES):
         data = read(size := int.from_bytes(head))
@@ -265,32 +270,32 @@ def frames_in(read: Callable[[int], bytes]) -> Iterator[bytes]:
 
 
 @contextmanager
-def _written(path: Path) -> Iterator[gzip.GzipFile]:
-    """A compressed file that gets its name once all of it is on disk. After an error nothing is left."""
+def _open_for_writing(path: Path) -> Iterator[gzip.GzipFile]:
+    """Open a new compressed file, which gets its name once all of it is on disk. After an error nothing is left."""
     with durable.new_file(path) as draft, gzip.open(draft, "wb", compresslevel=6) as file:
-        file.write(frame_of(FORMAT))
+        file.write(encode_frame(FORMAT))
         yield file
 
 
 @contextmanager
-def _read(path: Path) -> Iterator[Iterator[bytes]]:
+def _open_frames(path: Path) -> Iterator[Iterator[bytes]]:
     try:
         with gzip.open(path) as file:
-            frames = frames_in(file.read)
-            if (found := _decoded(next(frames), int)) != FORMAT:
-                raise Corrupt(f"format {found}; this release reads format {FORMAT}")
+            frames = read_frames(file.read)
+            if (version := _decode_frame(next(frames), int)) != FORMAT:
+                raise Corrupt(f"format {version}; this release reads format {FORMAT}")
             yield frames
     except (gzip.BadGzipFile, EOFError, zlib.error, StopIteration, Corrupt) as error:
         raise Corrupt(f"{path} cannot be read: {error or 'it is cut'}") from None
 
 
-def _decoded(data: bytes, kind: Any) -> Any:
+def _decode_frame(data: bytes, kind: Any) -> Any:
     try:
         return msgspec.msgpack.decode(data, type=kind)
     except UNREADABLE as error:
         raise Corrupt(f"a value does not decode: {error}") from None
 
 
-def _mark_of(path: Path) -> Mark | None:
-    found = _MARK.fullmatch(path.name.removesuffix(SUFFIX))
-    return None if found is None else Mark(int(found[1]), int(found[2]))
+def _parse_mark(path: Path) -> LogMark | None:
+    matched = _MARK.fullmatch(path.name.removesuffix(SUFFIX))
+    return None if matched is None else LogMark(int(matched[1]), int(matched[2]))

@@ -1,4 +1,4 @@
-"""The ordered key-value store for everything a node keeps. Only this module imports rocksdict.
+"""Provides the ordered key-value store for everything that a node keeps. Only this module imports rocksdict.
 
 Each node has one RocksDB with one write-ahead log and one writer. All families (column families) share that log, so a
 batch is atomic across them. After a crash, the store is a prefix of one history: state is never ahead of the Raft log
@@ -103,8 +103,8 @@ class DeleteRange(msgspec.Struct, frozen=True):
     end: bytes
 
 
-class Batch:
-    """Operations that take effect together, in the order they were added."""
+class KeyValueBatch:
+    """A list of writes and deletions that take effect atomically, in the order in which they were added."""
 
     __slots__ = ("operations",)
 
@@ -124,7 +124,7 @@ class Batch:
         self.operations.append(DeleteRange(family, start, end))
 
 
-class Size(msgspec.Struct, frozen=True):
+class FamilySize(msgspec.Struct, frozen=True):
     """The bytes of a family's table files, and RocksDB's estimate of how many of them hold current rows."""
 
     tables: int
@@ -132,27 +132,28 @@ class Size(msgspec.Struct, frozen=True):
 
 
 class StoreMissing(Exception):
-    """There is no store at this path, and `open` does not create one."""
+    """Raised when there is no store at a path. `open` never creates one."""
 
 
 class RocksKeyValue:
-    """The real store. Call `create` once for a new node, and `open` at every start."""
+    """The key-value store on disk, in RocksDB. Call `create` once for a new node, and `open` at every start."""
 
     def __init__(self, path: Path, *, create: bool) -> None:
         self.path = path
         self.staging = path / "checkpoint"
-        """Where a checkpoint costs hard links only, whatever the operator has mounted elsewhere."""
-        families: dict[str, Options] = {family.value: _options(create) for family in Family}
+        """Checkpoints are made here first, because hard links work inside the store's directory, whatever the operator
+        has mounted elsewhere."""
+        families: dict[str, Options] = {family.value: _build_options(create) for family in Family}
         for family in Family:
-            families[family].set_block_based_table_factory(_tables(family))
+            families[family].set_block_based_table_factory(_build_table_options(family))
         for family in _PRUNED:
             # Otherwise a quiet node would keep removed rows until enough new ones have come to start a compaction.
             families[family].add_compact_on_deletion_collector_factory(0, 0, _DELETED_SHARE)
         try:
-            endless_records.disarm(path)
-            self._db = Rdict(str(path), _options(create), column_families=families)
+            endless_records.invalidate_endless_records(path)
+            self._db = Rdict(str(path), _build_options(create), column_families=families)
         except Exception as error:
-            refuse_open(path, error)
+            exit_on_open_error(path, error)
         # Callers go before flushes and compactions. But these need their share of a busy core, not only its idle time:
         # RocksDB slows all writes down when 20 tables of a family wait for a compaction, and stops them at 36.
         lower_threads("rocksdb:")
@@ -164,18 +165,18 @@ class RocksKeyValue:
 
     @classmethod
     def create(cls, path: Path) -> RocksKeyValue:
-        """Create an empty store. Raises FileExistsError if anything exists at `path`."""
+        """Create an empty store. Raise FileExistsError if anything exists at `path`."""
         path.mkdir(parents=True)
         sync_directory(path.parent)
         return cls(path, create=True)
 
     @classmethod
     def open(cls, path: Path) -> RocksKeyValue:
-        """Open an existing store, recovering its write-ahead log. Raises StoreMissing."""
+        """Open an existing store, and recover its write-ahead log. Raise StoreMissing if there is none."""
         try:
             is_there = (path / "CURRENT").exists()
         except OSError as error:
-            refuse_open(path, error)
+            exit_on_open_error(path, error)
         if not is_there:
             raise StoreMissing(
                 f"no store at {path}: is its disk mounted, and does `data` in swoosh.toml name the right directory? "
@@ -188,13 +189,13 @@ class RocksKeyValue:
         try:
             value: bytes | None = self._tables[family].get(key)
         except Exception as error:
-            self._fail("read", error)
+            self._exit_on_error("read", error)
         return value
 
     def iterate(
         self, family: Family, start: bytes = b"", end: bytes | None = None, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
-        """Keys in [start, end), ascending unless `reverse`, as of the moment when the iteration began."""
+        """Yield the rows with keys in [start, end), ascending unless `reverse`, as they were when iteration began."""
         bounds = ReadOptions()
         if end is not None:
             bounds.set_iterate_upper_bound(end)
@@ -209,12 +210,14 @@ class RocksKeyValue:
                     return
                 yield key, value
                 last = key
-            self._check_end(family, start, last, bounds, reverse)
+            self._check_iteration_end(family, start, last, bounds, reverse)
         except Exception as error:
-            self._fail("read", error)
+            self._exit_on_error("read", error)
 
-    def _check_end(self, family: Family, start: bytes, last: bytes | None, bounds: ReadOptions, reverse: bool) -> None:
-        """Raise if an iteration ended after ``last`` because the next row cannot be read.
+    def _check_iteration_end(
+        self, family: Family, start: bytes, last: bytes | None, bounds: ReadOptions, reverse: bool
+    ) -> None:
+        """Raise if an iteration ended after ``last_key`` because the next row cannot be read.
 
         rocksdict ends an iteration at a damaged block as if there were no more rows. A cursor shows the difference.
         """
@@ -227,7 +230,7 @@ class RocksKeyValue:
                 (cursor.prev() if reverse else cursor.next())
         cursor.status()
 
-    def write(self, batch: Batch, *, sync: bool) -> None:
+    def write(self, batch: KeyValueBatch, *, sync: bool) -> None:
         """Apply `batch` atomically. With `sync`, return only when it and all earlier batches are on stable storage."""
         rocks, handles = WriteBatch(raw_mode=True), self._handles
         for operation in batch.operations:
@@ -245,7 +248,7 @@ class RocksKeyValue:
                 self._db.flush_wal(True)
                 system.flush_drive(self.path)
         except Exception as error:
-            self._fail("write", error)
+            self._exit_on_error("write", error)
 
     def flush(self) -> None:
         """Write everything held in memory to table files and make it durable."""
@@ -254,31 +257,31 @@ class RocksKeyValue:
                 table.flush()
             system.flush_drive(self.path)
         except Exception as error:
-            self._fail("flush", error)
+            self._exit_on_error("flush", error)
 
     def checkpoint(self, path: Path) -> None:
         """Make an openable copy of the store at `path`, which must not exist."""
         try:
             Checkpoint(self._db).create_checkpoint(str(path))
         except Exception as error:
-            self._fail("checkpoint", error)
+            self._exit_on_error("checkpoint", error)
 
-    def size(self, family: Family) -> Size:
-        """What a family takes on the disk, without the rows that are still in memory. This reads no file."""
+    def size(self, family: Family) -> FamilySize:
+        """Return the size of a family on disk, without the rows that are still in memory. This reads no file."""
         read = self._tables[family].property_int_value
-        return Size(read("rocksdb.total-sst-files-size") or 0, read("rocksdb.estimate-live-data-size") or 0)
+        return FamilySize(read("rocksdb.total-sst-files-size") or 0, read("rocksdb.estimate-live-data-size") or 0)
 
     # --- removing deleted rows from the files; all of these are slow, and may run in a thread -------------------------
 
     def retire_logs(self) -> set[str]:
-        """Make RocksDB drop its present write-ahead logs. Returns their names."""
+        """Make RocksDB drop its current write-ahead logs, and return their names."""
         names = {file.name for file in self.path.glob("*.log")}
-        self._change_list_of_files(b"")
+        self._force_manifest_update(b"")
         self.flush()
         return names
 
-    def pieces(self, start: bytes | None, end: bytes | None) -> list[tuple[bytes | None, bytes | None]]:
-        """The ranges to compact, in this order, for the range from ``start`` to ``end``.
+    def split_compaction_range(self, start: bytes | None, end: bytes | None) -> list[tuple[bytes | None, bytes | None]]:
+        """Return the ranges to compact, in order, so that everything from ``start`` to ``end`` is compacted.
 
         A compaction cannot be interrupted, and others wait for it. So a long range is first compacted a few files at a
         time, which leaves little to do for the last one: the whole range.
@@ -289,10 +292,10 @@ class RocksKeyValue:
         return [*pairwise([start, *inside[_FILES_A_PIECE::_FILES_A_PIECE]]), (start, end)]
 
     def compact(self, family: Family, start: bytes | None, end: bytes | None) -> None:
-        """Rewrite every file with keys in this range, without deleted and overwritten rows. None is no bound."""
-        self._compact(self._tables[family], start, end)
+        """Rewrite every file with keys in this range, without deleted and overwritten rows. None means no bound."""
+        self._compact_table(self._tables[family], start, end)
 
-    def _compact(self, table: Rdict, start: bytes | None, end: bytes | None) -> None:
+    def _compact_table(self, table: Rdict, start: bytes | None, end: bytes | None) -> None:
         options = CompactOptions()
         options.set_bottommost_level_compaction(BottommostLevelCompaction.force())  # else deleted keys may stay there
         errors = self._db.property_int_value(_ERRORS)
@@ -301,18 +304,18 @@ class RocksKeyValue:
             raise OSError(f"a compaction has failed; the cause is in {self.path / 'LOG'}")
 
     def retire_manifest(self) -> set[str]:
-        """Make RocksDB begin a new list of its files. Returns the names of the old lists.
+        """Make RocksDB begin a new list of its files. Return the names of the old lists.
 
         The list has the first and the last key of every file since it was begun. RocksDB replaces it only at its start
         and when it is too long, and one file with a very long key makes it so.
         """
         names = {file.name for file in self.path.glob("MANIFEST-*")}
         while (self.path / "CURRENT").read_text(encoding="ascii").strip() in names:
-            self._change_list_of_files(bytes(_MANIFEST_BYTES // 2))
-        self._compact(self._db, None, None)
+            self._force_manifest_update(bytes(_MANIFEST_BYTES // 2))
+        self._compact_table(self._db, None, None)
         return names
 
-    def _change_list_of_files(self, key: bytes) -> None:
+    def _force_manifest_update(self, key: bytes) -> None:
         """Write a key and its deletion to new files of RocksDB's default family, which holds nothing else."""
         try:
             self._db.put(key, b"")
@@ -320,14 +323,14 @@ class RocksKeyValue:
             self._db.delete_range(b"", b"\1")
             self._db.flush()
         except Exception as error:
-            self._fail("flush", error)
+            self._exit_on_error("flush", error)
 
     def unused_tables(self) -> set[str]:
-        """The names of the table files that are not part of the store: no longer, or not yet."""
-        return self.still_there({file.name for file in self.path.glob("*.sst")})
+        """Return the names of the table files in the store's directory that RocksDB does not use, or not yet."""
+        return self.filter_unused_files({file.name for file in self.path.glob("*.sst")})
 
-    def still_there(self, names: set[str]) -> set[str]:
-        """Those of the files that exist, and are not tables of the store."""
+    def filter_unused_files(self, names: set[str]) -> set[str]:
+        """Return those of the named files that still exist, although they are not live tables of the store."""
         live = {file["name"].lstrip("/") for file in self._db.live_files()}
         return {name for name in names - live if (self.path / name).exists()}
 
@@ -354,15 +357,15 @@ class RocksKeyValue:
                 errors.append(error)
         self._tables.clear()
         if failed := next((error for error in errors if not _is_damage(error)), None):
-            self._fail("close", failed)
+            self._exit_on_error("close", failed)
 
-    def _fail(self, what: str, error: Exception) -> NoReturn:
-        _end_if_ours(self.path, error)
+    def _exit_on_error(self, operation: str, error: Exception) -> NoReturn:
+        _exit_if_unexpected(self.path, error)
         code = ExitCode.DAMAGED if _is_damage(error) else ExitCode.DISK
-        exits.fatal(code, f"store {what} failed", path=str(self.path), error=str(error))
+        exits.fatal(code, f"store {operation} failed", path=str(self.path), error=str(error))
 
 
-def _options(create: bool) -> Options:
+def _build_options(create: bool) -> Options:
     options = Options(raw_mode=True)
     options.create_if_missing(create)
     options.create_missing_column_families(True)  # adds the families that a store of an earlier build lacks
@@ -382,8 +385,8 @@ def _options(create: bool) -> Options:
     return options
 
 
-def _tables(family: Family) -> BlockBasedOptions:
-    """How the table files of a family are built. Each file says so itself, so every version reads both kinds."""
+def _build_table_options(family: Family) -> BlockBasedOptions:
+    """Build the options for a family's table files. Each file records its own, so every release can read it."""
     tables = BlockBasedOptions()
     # An index of one level stays in memory as a whole, and grows with the history. Of this one only the top does.
     tables.set_index_type(BlockBasedIndexType.two_level_index_search())
@@ -405,13 +408,13 @@ _REFUSED_BY_SYSTEM = {
 """Errors of the operating system that say nothing about the content of a store, so it must not be replaced."""
 
 
-def refuse_open(path: Path, error: Exception) -> NoReturn:
+def exit_on_open_error(path: Path, error: Exception) -> NoReturn:
     """End the process because this file or directory of a store cannot be opened or read."""
-    _end_if_ours(path, error)
+    _exit_if_unexpected(path, error)
     text = str(error)
     if "Permission denied" in text or "Operation not permitted" in text:
         code, reason = ExitCode.MISCONFIGURED, f"the store is closed: {owners.refusal(path, path.parent)}"
-    elif refused := next((said for part, said in _REFUSED_BY_SYSTEM.items() if part in text), None):
+    elif refused := next((outcome for part, outcome in _REFUSED_BY_SYSTEM.items() if part in text), None):
         code, reason = refused
     elif "/LOCK:" in text and not _is_damage(error):
         reason, code = "another process has the store open", ExitCode.UNAVAILABLE
@@ -424,24 +427,26 @@ def _is_damage(error: Exception) -> bool:
     return "Corruption" in str(error)
 
 
-def _end_if_ours(path: Path, error: Exception) -> None:
-    """End the process unless RocksDB, which raises a plain `Exception`, or the system has reported the error. A bug or
-    a lack of memory must not make an operator replace a sound store or disk."""
+def _exit_if_unexpected(path: Path, error: Exception) -> None:
+    """End the process as for a bug, unless the error comes from RocksDB or from the operating system.
+
+    RocksDB raises a plain `Exception`. A bug or a lack of memory must not make an operator replace a sound store or
+    disk.
+    """
     if type(error) is not Exception and not isinstance(error, OSError | DbClosedError):
         exits.unforeseen("unexpected exception while the store was in use", error, path=str(path))
 
 
 class MemoryKeyValue:
-    """The in-memory version of `RocksKeyValue`. Batches are atomic; `crash` loses the newest of those not yet
-    synced."""
+    """An in-memory replacement for `RocksKeyValue`. Its `crash` loses the newest of the batches that are not synced."""
 
     def __init__(self) -> None:
-        self._live = Tables()
-        self._disk = Tables()
-        self._unsynced: list[Batch] = []
+        self._live = MemoryTables()
+        self._disk = MemoryTables()
+        self._unsynced: list[KeyValueBatch] = []
         self.checkpoints: dict[Path, MemoryKeyValue] = {}
         self.cleaned = 0
-        """In place of the file ``CLEANED`` (purge.py)."""
+        """This takes the place of the file ``CLEANED`` (purge.py)."""
 
     def get(self, family: Family, key: bytes) -> bytes | None:
         return self._live.values[family].get(key)
@@ -449,15 +454,15 @@ class MemoryKeyValue:
     def iterate(
         self, family: Family, start: bytes = b"", end: bytes | None = None, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
-        keys = self._live.between(family, start, end)
+        keys = self._live.keys_between(family, start, end)
         values = self._live.values[family]
         return iter([(key, values[key]) for key in (reversed(keys) if reverse else keys)])
 
-    def write(self, batch: Batch, *, sync: bool) -> None:
-        kept = Batch()
-        kept.operations = list(batch.operations)
-        self._live.apply(kept)
-        self._unsynced.append(kept)
+    def write(self, batch: KeyValueBatch, *, sync: bool) -> None:
+        copy = KeyValueBatch()
+        copy.operations = list(batch.operations)
+        self._live.apply(copy)
+        self._unsynced.append(copy)
         if sync:
             self.flush()
 
@@ -476,19 +481,21 @@ class MemoryKeyValue:
         self.flush()
 
     def dump(self) -> bytes:
-        """The whole store as one file."""
+        """Encode all rows of the store as the content of one file."""
         return msgspec.msgpack.encode([[family, *row] for family in Family for row in self.iterate(family)])
 
     def load(self, data: bytes) -> None:
-        """Fill an empty store from a dump, durably. Raises one of ``UNREADABLE``."""
-        batch = Batch()
+        """Fill an empty store durably from the result of `dump`. Raise one of ``UNREADABLE`` if that is damaged."""
+        batch = KeyValueBatch()
         for family, key, value in msgspec.msgpack.decode(data, type=list[tuple[Family, bytes, bytes]]):
             batch.put(family, key, value)
         self.write(batch, sync=True)
 
     def crash(self, luck: float) -> None:
-        """Simulate a power cut and a restart. `luck` says how many of the unsynced batches survive: none for 0, all
-        towards 1."""
+        """Simulate a power cut and a restart.
+
+        `luck` says how many of the unsynced batches survive: none for 0, and all for values near 1.
+        """
         survivors = int(luck * (len(self._unsynced) + 1))
         for batch in self._unsynced[:survivors]:
             self._disk.apply(batch)
@@ -496,7 +503,7 @@ class MemoryKeyValue:
         self._live = self._disk.copy()
 
     @property
-    def durable(self) -> Tables:
+    def durable(self) -> MemoryTables:
         """The rows that are certain to survive a power cut."""
         return self._disk
 
@@ -505,16 +512,16 @@ KeyValue = RocksKeyValue | MemoryKeyValue
 """A store of byte strings, ordered by key within each family."""
 
 
-class Tables:
-    """One sorted map per family."""
+class MemoryTables:
+    """The rows of an in-memory store, as one sorted map per family."""
 
     def __init__(self) -> None:
         self.keys: dict[Family, list[bytes]] = {family: [] for family in Family}
         self.values: dict[Family, dict[bytes, bytes]] = {family: {} for family in Family}
 
-    def copy(self) -> Tables:
-        """A copy with the same rows."""
-        twin = Tables()
+    def copy(self) -> MemoryTables:
+        """Return an independent copy with the same rows."""
+        twin = MemoryTables()
         twin.keys = {family: list(keys) for family, keys in self.keys.items()}
         twin.values = {family: dict(values) for family, values in self.values.items()}
         return twin
@@ -522,18 +529,18 @@ class Tables:
     def get(self, family: Family, key: bytes) -> bytes | None:
         return self.values[family].get(key)
 
-    def last(self, family: Family) -> bytes | None:
-        """The greatest key in a family, or None."""
+    def last_key(self, family: Family) -> bytes | None:
+        """Return the greatest key in a family, or None."""
         keys = self.keys[family]
         return keys[-1] if keys else None
 
-    def between(self, family: Family, start: bytes, end: bytes | None) -> list[bytes]:
+    def keys_between(self, family: Family, start: bytes, end: bytes | None) -> list[bytes]:
         keys = self.keys[family]
         first = bisect.bisect_left(keys, start)
         last = len(keys) if end is None else bisect.bisect_left(keys, end)
         return keys[first:last]
 
-    def apply(self, batch: Batch) -> None:
+    def apply(self, batch: KeyValueBatch) -> None:
         for operation in batch.operations:
             match operation:
                 case Put(family, key, value):
@@ -543,7 +550,7 @@ class Tables:
                 case Delete(family, key):
                     self._delete(family, [key] if key in self.values[family] else [])
                 case DeleteRange(family, start, end):
-                    self._delete(family, self.between(family, start, end))
+                    self._delete(family, self.keys_between(family, start, end))
 
     def _delete(self, family: Family, keys: list[bytes]) -> None:
         if not keys:
@@ -555,7 +562,7 @@ class Tables:
 
 
 def is_open(path: Path) -> bool:
-    """Whether another process has the store at `path` open. RocksDB locks a file in it for as long."""
+    """Return whether another process has the store at `path` open, which RocksDB shows by locking a file in it."""
     try:
         with (path / "LOCK").open("rb") as lock:
             fcntl.lockf(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -576,9 +583,9 @@ def replace_file(path: Path, data: bytes) -> None:
 
 
 def free_bytes(path: Path) -> int:
-    """The number of bytes that can still be written to the file system of `path`."""
-    found = os.statvfs(path)
-    return found.f_bavail * found.f_frsize
+    """Return the number of bytes that can still be written to the file system of `path`."""
+    stats = os.statvfs(path)
+    return stats.f_bavail * stats.f_frsize
 
 
 def sync_file(path: Path) -> None:
@@ -592,7 +599,7 @@ def sync_directory(path: Path) -> None:
 
 
 def sync_descriptor(descriptor: int) -> None:
-    """Make durable what was written through an open file."""
+    """Sync an open file to disk. If that fails, the process ends."""
     try:
         system.sync(descriptor)
     except OSError as error:

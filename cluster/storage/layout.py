@@ -1,4 +1,4 @@
-"""The keys of all stored data, by family.
+"""Defines the keys of all stored data, by family.
 
 | family     | key                                      | value                                                        |
 |------------|------------------------------------------|--------------------------------------------------------------|
@@ -68,78 +68,78 @@ _PATH_PARTS = 4
 _NUMBER = struct.Struct(">Q")
 
 
-def number(value: int) -> bytes:
-    """A key that sorts like its number."""
+def encode_number(value: int) -> bytes:
+    """Encode a number as a key that sorts like the number."""
     return _NUMBER.pack(value)
 
 
-def number_of(key: bytes) -> int:
-    """The number of a key."""
+def decode_number(key: bytes) -> int:
+    """Decode the number in a key that `encode_number` has made."""
     value: int = _NUMBER.unpack(key)[0]
     return value
 
 
-def row(path: tuple[str, ...]) -> tuple[Family, bytes]:
-    """The place of a project's row; ``path`` as in swoosh/state/rows.py."""
-    return (Family.HEAD if len(path) == 1 else Family.PROJECT), named(*path)
+def row_key(path: tuple[str, ...]) -> tuple[Family, bytes]:
+    """Return the family and the key of a project's row. ``path`` is as in swoosh/state/rows.py."""
+    return (Family.HEAD if len(path) == 1 else Family.PROJECT), join_key(*path)
 
 
-def path_of(key: bytes) -> tuple[str, ...]:
-    """The path of a row of a project."""
+def decode_row_path(key: bytes) -> tuple[str, ...]:
+    """Decode the key of a project's row into the row's path."""
     return tuple(part.decode() for part in key.split(_NUL, _PATH_PARTS - 1))
 
 
-def named(*parts: str) -> bytes:
-    """A key made of several names."""
+def join_key(*parts: str) -> bytes:
+    """Join several names into one key, separated by NUL."""
     return "\0".join(parts).encode()
 
 
-def names_of(key: bytes) -> tuple[str, ...]:
-    """The names in such a key."""
+def split_key(key: bytes) -> tuple[str, ...]:
+    """Split a key that `join_key` has made into its names."""
     return tuple(part.decode() for part in key.split(_NUL))
 
 
-def under(name: str) -> tuple[bytes, bytes]:
-    """The range [start, end) of all keys below a name."""
+def prefix_range(name: str) -> tuple[bytes, bytes]:
+    """Return the range [start, end) of all keys whose first name is ``name``."""
     return name.encode() + _NUL, name.encode() + _AFTER_NUL
 
 
-def record(project: str, seq: int) -> bytes:
-    """The key of a project's n-th WAL record, and of its Decision Record."""
-    return project.encode() + _NUL + number(seq)
+def record_key(project: str, seq: int) -> bytes:
+    """Return the key of a project's n-th WAL record, and of its Decision Record."""
+    return project.encode() + _NUL + encode_number(seq)
 
 
-def record_of(key: bytes) -> tuple[str, int]:
-    """Project and sequence number of a record's key."""
+def decode_record_key(key: bytes) -> tuple[str, int]:
+    """Decode the key of a record into its project and its sequence number."""
     project, _, seq = key.partition(_NUL)
-    return project.decode(), number_of(seq)
+    return project.decode(), decode_number(seq)
 
 
-def first_signer(project: str) -> bytes:
-    """The key of what stays of a project's first WAL record."""
+def first_signer_key(project: str) -> bytes:
+    """Return the key under which the signer of a project's first WAL record is kept after the record is removed."""
     return _BY_ID + project.encode()
 
 
-def decision(dr_id: str) -> bytes:
-    """The key under which a Decision Record is found by its id, ``sha256-<64 hex>``."""
+def decision_id_key(dr_id: str) -> bytes:
+    """Return the key under which a Decision Record is found by its id, ``sha256-<64 hex>``."""
     return _BY_ID + bytes.fromhex(dr_id.removeprefix(PREFIX))
 
 
-def delivered(outbox: str, project: str) -> bytes:
-    """The key that stores how far an outbox has delivered a project's records."""
-    return named(outbox, project)
+def delivery_key(outbox: str, project: str) -> bytes:
+    """Return the key that stores how far an outbox has delivered a project's records."""
+    return join_key(outbox, project)
 
 
-def passed_over(outbox: str, project: str, seq: int) -> bytes:
-    """The key of a record that an outbox passed over."""
-    return _LEFT_OUT.encode() + named(outbox, project) + _NUL + number(seq)
+def passed_over_key(outbox: str, project: str, seq: int) -> bytes:
+    """Return the key that stores why an outbox skipped a record."""
+    return _LEFT_OUT.encode() + join_key(outbox, project) + _NUL + encode_number(seq)
 
 
-def passed_over_by(outbox: str) -> tuple[bytes, bytes]:
-    """The range [start, end) of all records that an outbox passed over."""
-    return under(_LEFT_OUT + outbox)
+def passed_over_range(outbox: str) -> tuple[bytes, bytes]:
+    """Return the range [start, end) of the keys for all records that one outbox has skipped."""
+    return prefix_range(_LEFT_OUT + outbox)
 
 
-def all_passed_over() -> tuple[bytes, bytes]:
-    """The range [start, end) of the records that any outbox passed over."""
+def all_passed_over_range() -> tuple[bytes, bytes]:
+    """Return the range [start, end) of the keys for all records that any outbox has skipped."""
     return _LEFT_OUT.encode(), chr(ord(_LEFT_OUT) + 1).encode()

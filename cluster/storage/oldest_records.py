@@ -5,34 +5,39 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from cluster.storage.store import Store, id_of_decision
+from cluster.storage.store import Store, decode_decision_id
 from swoosh import idempotency, submission, wal
 from swoosh.errors import Corrupt
 from swoosh.state import RemovedRecords
 
 
 class StoredStep(NamedTuple):
-    """All that a node keeps of one accepted step, in the bytes that were hashed. Few steps have a ``submission``."""
+    """The records that a node stores for one accepted step, in the bytes that were hashed.
+
+    Only few steps have a ``submission``.
+    """
 
     record: bytes
     decision: bytes
     submission: bytes | None
 
 
-def oldest(store: Store, project: str) -> Iterator[tuple[StoredStep, RemovedRecords]]:
-    """Each step from the oldest on, with what the state must say if it is the last one removed. It ends at the newest,
-    or where the project was erased meanwhile. No cursor stays open between two steps.
+def iterate_oldest_steps(store: Store, project: str) -> Iterator[tuple[StoredStep, RemovedRecords]]:
+    """Yield a project's steps from the oldest on, each with the hashes to record if it is the last one removed.
+
+    The iteration ends at the newest step, or where the project was erased meanwhile. No cursor stays open between two
+    steps.
 
     Raises:
         Corrupt: a record does not continue the chain, or lacks its Decision Record.
     """
-    last = store.removed(project)
+    last = store.removed_records(project)
     seq, previous, ledger = (last.seq, last.record_hash, last.ledger_digest) if last else (0, "", "")
     while (data := store.record(project, seq := seq + 1)) is not None:
         record, decided = wal.decode(data), store.decision_at(project, seq)
         if record.prev_record_hash != previous or decided is None:
             raise Corrupt(f"{project} seq {seq} does not continue the chain of records")
-        previous, dr_id = wal.record_hash(data), id_of_decision(decided)
+        previous, dr_id = wal.record_hash(data), decode_decision_id(decided)
         ledger = idempotency.digest_after(ledger, record.idem_key, idempotency.entry_of(record, previous, dr_id))
         submitted = store.submission(project, seq) if record.transition_name == submission.SUBMITTED else None
         stamp_ms, state_hash = record.timestamp // 1000, record.state_post_hash

@@ -25,10 +25,11 @@ from cluster.runtime import exits
 from cluster.storage import kv, layout
 from cluster.storage.history import History
 from cluster.storage.kv import Family, MemoryKeyValue, RocksKeyValue
-from cluster.storage.snapshots import CLEANED_NAME, is_ours
+from cluster.storage.snapshots import CLEANED_NAME, is_snapshot_directory
 
 BY_PROJECT = (Family.PROJECT, Family.LEDGER, Family.WAL, Family.DECISION, Family.SUBMISSION)
-"""These families grow without a bound, so only the rows of erased projects are compacted. The others are as a whole."""
+"""These families grow without a bound, so only the rows of erased projects are compacted. The other families are
+compacted as a whole."""
 RANGES_MAX = 16
 """More projects than this are compacted as one range, since each range rewrites the files at both of its ends."""
 
@@ -39,83 +40,86 @@ T = TypeVar("T")
 
 
 class DirectoryPurger:
-    """Works on the files of a node, in a thread. An OSError from a method means that it may be tried again."""
+    """Removes erased data from a node's files, in a thread. After an OSError, a method may be called again."""
 
     def __init__(self, store: RocksKeyValue, data: Path, snapshots: Path, history: History) -> None:
         self._store, self._data, self._snapshots, self._history = store, data, snapshots, history
         self._working: asyncio.Future[Any] | None = None
         self._obsolete: set[str] = set()
 
-    def cleaned(self) -> int:
-        """The log index of the last erasure after which the node has cleaned up; 0 if there is none."""
-        return cleaned_in(self._store.path)
+    def read_cleaned_index(self) -> int:
+        """Return the log index of the last erasure after which the node has cleaned up; 0 if there is none."""
+        return read_cleaned_marker(self._store.path)
 
     async def remove_history(self, erased_at: int) -> None:
-        """Remove the states and entries from before an erasure. No check of a snapshot may be running."""
+        """Remove the history's states and entries from before an erasure. No check of a snapshot may be running."""
         with suppress(OSError):  # `remove_leftovers` tries again, and raises it
-            await self._in_thread(partial(self._history.remove_before, erased_at))
+            await self._run_in_thread(partial(self._history.remove_before, erased_at))
 
     async def compact(self, projects: Sequence[str]) -> None:
         """Rewrite the files that may hold deleted rows of these projects, of the log or of refusals."""
-        older = await self._in_thread(self._store.retire_logs)
-        for family, start, end in _ranges(sorted(projects)):
-            for piece in await self._in_thread(partial(self._store.pieces, start, end)):
-                await self._in_thread(partial(self._store.compact, family, *piece))
+        older = await self._run_in_thread(self._store.retire_logs)
+        for family, start, end in _list_compaction_ranges(sorted(projects)):
+            for piece in await self._run_in_thread(partial(self._store.split_compaction_range, start, end)):
+                await self._run_in_thread(partial(self._store.compact, family, *piece))
             exits.failpoint("cleanup.compacted")
-        older |= await self._in_thread(self._store.retire_manifest)
-        self._obsolete = older | await self._in_thread(self._store.unused_tables)
+        older |= await self._run_in_thread(self._store.retire_manifest)
+        self._obsolete = older | await self._run_in_thread(self._store.unused_tables)
 
     async def has_obsolete_files(self) -> bool:
-        """Whether files from before ``compact`` are still there. RocksDB keeps one while an iterator reads it."""
-        self._obsolete = await self._in_thread(partial(self._store.still_there, self._obsolete))
+        """Return whether files from before ``compact`` still exist. RocksDB keeps a file while an iterator reads it."""
+        self._obsolete = await self._run_in_thread(partial(self._store.filter_unused_files, self._obsolete))
         return bool(self._obsolete)
 
     async def remove_leftovers(self, erased_at: int, snapshot: int) -> None:
-        """Remove RocksDB's own log, snapshots before the one at index ``snapshot``, stores that are no longer in use,
-        and what was set aside before the cleanup after this erasure."""
+        """Remove the other places that may hold erased data.
+
+        These are RocksDB's own log, the history before the erasure, snapshots before the index ``snapshot``, stores
+        that are no longer in use, and what was set aside before the cleanup after this erasure.
+        """
 
         def remove() -> None:
             self._store.empty_info_log()
             self._history.remove_before(erased_at)
-            for directory in list(self._leftovers(erased_at, snapshot)):
-                _remove(directory)
+            for directory in list(self._find_leftovers(erased_at, snapshot)):
+                _remove_directory(directory)
             for parent in filter(Path.is_dir, (self._data, self._snapshots)):
                 kv.sync_directory(parent)
 
-        await self._in_thread(remove)
+        await self._run_in_thread(remove)
 
-    def _leftovers(self, erased_at: int, snapshot: int) -> Iterator[Path]:
+    def _find_leftovers(self, erased_at: int, snapshot: int) -> Iterator[Path]:
         for path in self._data.iterdir():
             if _OLD_STORE.fullmatch(path.name) and path.is_dir() and not path.samefile(self._store.path):
                 yield path
         for path in self._snapshots.glob("*"):
-            if is_ours(path) and int(path.name.partition(".")[0]) < snapshot:
+            if is_snapshot_directory(path) and int(path.name.partition(".")[0]) < snapshot:
                 yield path
         for path in {*self._data.iterdir(), *self._snapshots.glob("*")}:
-            if _SET_ASIDE.fullmatch(path.name) and path.is_dir() and cleaned_in(path) < erased_at:
+            if _SET_ASIDE.fullmatch(path.name) and path.is_dir() and read_cleaned_marker(path) < erased_at:
                 yield path
 
     async def mark_cleaned(self, erased_at: int) -> None:
         """Record durably that the cleanup after this erasure is complete."""
-        await self._in_thread(partial(kv.replace_file, self._store.path / CLEANED_NAME, b"%d\n" % erased_at))
+        await self._run_in_thread(partial(kv.replace_file, self._store.path / CLEANED_NAME, b"%d\n" % erased_at))
 
-    async def settle(self) -> None:
-        """Return when no work on the store is left."""
+    async def wait_until_idle(self) -> None:
+        """Wait until the purger's thread has finished its work on the store."""
         if self._working is not None:
             await asyncio.wait([self._working])
 
-    async def _in_thread(self, work: Callable[[], T]) -> T:
+    async def _run_in_thread(self, work: Callable[[], T]) -> T:
         self._working = working = asyncio.get_running_loop().run_in_executor(None, work)
-        return await asyncio.shield(working)  # a thread cannot be cancelled, so `settle` still waits for it
+        return await asyncio.shield(working)  # a thread cannot be cancelled, so `wait_until_idle` still waits for it
 
 
 class MemoryPurger:
-    """The in-memory version."""
+    """An in-memory replacement for `DirectoryPurger`, for tests and the simulation."""
 
     def __init__(self, store: MemoryKeyValue) -> None:
         self._store = store
 
-    def cleaned(self) -> int:
+    def read_cleaned_index(self) -> int:
         return self._store.cleaned
 
     async def remove_history(self, erased_at: int) -> None:
@@ -134,15 +138,15 @@ class MemoryPurger:
     async def mark_cleaned(self, erased_at: int) -> None:
         self._store.cleaned = erased_at
 
-    async def settle(self) -> None:
+    async def wait_until_idle(self) -> None:
         pass
 
 
 Purger = DirectoryPurger | MemoryPurger
 
 
-def cleaned_in(directory: Path) -> int:
-    """The number in a directory's ``CLEANED``; 0 if that cannot be read, which only repeats a cleanup."""
+def read_cleaned_marker(directory: Path) -> int:
+    """Read the log index in a directory's file ``CLEANED``. Return 0 if that fails, which only repeats a cleanup."""
     try:
         return int((directory / CLEANED_NAME).read_bytes())
     except (OSError, ValueError):
@@ -150,15 +154,17 @@ def cleaned_in(directory: Path) -> int:
 
 
 def mark_set_aside(directory: Path, cleaned: int) -> None:
-    """Note that a directory which was set aside holds nothing erased up to this index, so that it stays until the next
-    erasure. Its disk may be failing."""
+    """Record that a directory which was set aside holds nothing that was erased up to the index ``cleaned``.
+
+    The directory then stays until the next erasure. Errors are ignored, because its disk may be failing.
+    """
     if cleaned and directory.is_dir():
         with suppress(OSError):
             (directory / CLEANED_NAME).write_bytes(b"%d\n" % cleaned)
 
 
-def _ranges(projects: Sequence[str]) -> Iterator[tuple[Family, bytes | None, bytes | None]]:
-    ranges = [layout.under(project) for project in projects]
+def _list_compaction_ranges(projects: Sequence[str]) -> Iterator[tuple[Family, bytes | None, bytes | None]]:
+    ranges = [layout.prefix_range(project) for project in projects]
     if len(ranges) > RANGES_MAX:
         ranges = [(ranges[0][0], ranges[-1][1])]
     for family in Family:
@@ -168,8 +174,8 @@ def _ranges(projects: Sequence[str]) -> Iterator[tuple[Family, bytes | None, byt
             yield family, None, None
 
 
-def _remove(directory: Path) -> None:
-    """Remove a directory's content. An operator may have made it a link, or mounted a disk there."""
+def _remove_directory(directory: Path) -> None:
+    """Remove a directory's content, and the directory too if possible. It may be a link or a mount point."""
     for path in directory.iterdir():
         if path.name != "lost+found":
             shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()

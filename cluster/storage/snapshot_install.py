@@ -1,4 +1,4 @@
-"""The files of a snapshot that a node receives from a peer, and the choice of the store in use.
+"""Receives the files of a peer's snapshot, and switches the node over to them as its store.
 
 ```text
 data/
@@ -12,7 +12,7 @@ After a power cut at any moment, these names show the next start how far the ins
 once `install.ready` exists, and the new store counts once `CURRENT_STORE` names it; only then is the old one removed.
 This module does not read the content of a store, and does not decide whether an install is useful: install.py does.
 
-`MemoryPlace` is the in-memory version for tests and the simulator. It takes the same steps on a `MemoryKeyValue`, which
+`MemoryInbox` is the in-memory version for tests and the simulator. It takes the same steps on a `MemoryKeyValue`, which
 is sent as one file.
 """
 
@@ -54,8 +54,10 @@ T = TypeVar("T")
 
 
 def in_thread(work: Callable[P, T]) -> Callable[P, Coroutine[Any, Any, T]]:
-    """Work on `incoming` that runs in a thread. If the caller is cancelled, the thread still ends by itself. An error
-    of the disk ends the process."""
+    """Turn a function that works on `incoming` into a coroutine that runs it in a thread.
+
+    If the caller is cancelled, the thread still runs to its end. An error of the disk ends the process.
+    """
 
     @wraps(work)
     async def run(*arguments: P.args, **options: P.kwargs) -> T:
@@ -67,7 +69,7 @@ def in_thread(work: Callable[P, T]) -> Callable[P, Coroutine[Any, Any, T]]:
     return run
 
 
-class File(msgspec.Struct, frozen=True, array_like=True):
+class SnapshotFile(msgspec.Struct, frozen=True, array_like=True):
     """One file of a checkpoint: its name, its length in bytes, and the `sha256-…` of its content."""
 
     name: str
@@ -75,31 +77,30 @@ class File(msgspec.Struct, frozen=True, array_like=True):
     sha256: str
 
 
-class Offer(msgspec.Struct, frozen=True):
-    """A checkpoint that a peer offers: its manifest and its files."""
+class SnapshotOffer(msgspec.Struct, frozen=True):
+    """A snapshot that a peer offers for download: the peer's name, the snapshot's manifest, and its files."""
 
     donor: str
     manifest: Manifest
-    files: tuple[File, ...]
+    files: tuple[SnapshotFile, ...]
 
-    def check(self) -> None:
-        """Raise Corrupt if a file name cannot belong to a checkpoint. This keeps names from pointing to other
-        directories."""
+    def check_file_names(self) -> None:
+        """Raise Corrupt if a file name cannot belong to a checkpoint, so that no name points to another directory."""
         names = [file.name for file in self.files]
         bad = [name for name in names if not _FILE.fullmatch(name) or name == OFFER_NAME]
         if bad or len(set(names)) != len(names) or min((file.size for file in self.files), default=-1) < 0:
             raise Corrupt(f"the offer from {self.donor} contains file names that are not allowed: {names[:20]}")
 
 
-class Ready(msgspec.Struct, frozen=True):
+class ReadyMarker(msgspec.Struct, frozen=True):
     """The content of `install.ready`: the state that was received, and the name its store will have."""
 
     manifest: Manifest
     store: str
 
 
-def current_store(data: Path) -> Path:
-    """The directory of the store in use, whether or not it exists."""
+def current_store_path(data: Path) -> Path:
+    """Return the directory of the store in use, whether or not it exists."""
     try:
         name = (data / CURRENT_NAME).read_text(encoding="utf-8").strip()
     except FileNotFoundError:
@@ -111,8 +112,8 @@ def current_store(data: Path) -> Path:
     return data / name
 
 
-class DirectoryPlace:
-    """Receives a checkpoint into a node's data directory.
+class DirectoryInbox:
+    """Receives a peer's checkpoint into a node's data directory, and makes it the store at the next start.
 
     Args:
         check: returns None if the checkpoint in a directory is the state that its manifest describes, else what is
@@ -125,16 +126,16 @@ class DirectoryPlace:
 
     # --- receiving ----------------------------------------------------------------------------------------------------
 
-    def offered(self) -> Offer | None:
-        """The checkpoint being received, or None. One that was removed only in part is none."""
+    def current_offer(self) -> SnapshotOffer | None:
+        """Return the offer of the checkpoint being received, or None if there is none or some of its files are gone."""
         try:
-            offer = msgspec.json.decode((self._incoming / OFFER_NAME).read_bytes(), type=Offer)
+            offer = msgspec.json.decode((self._incoming / OFFER_NAME).read_bytes(), type=SnapshotOffer)
         except (OSError, *UNREADABLE):
             return None
         return offer if all((self._incoming / file.name).exists() for file in offer.files) else None
 
     @in_thread
-    def begin(self, offer: Offer) -> None:
+    def start_download(self, offer: SnapshotOffer) -> None:
         """Prepare to receive this checkpoint. An earlier one is removed."""
         self._clear()
         self._incoming.mkdir()
@@ -142,8 +143,8 @@ class DirectoryPlace:
             (self._incoming / file.name).touch()
         kv.replace_file(self._incoming / OFFER_NAME, msgspec.json.encode(offer))
 
-    def size(self, name: str) -> int:
-        """How many bytes of a file have arrived."""
+    def received_size(self, name: str) -> int:
+        """Return how many bytes of a file have been received."""
         return (self._incoming / name).stat().st_size
 
     @in_thread
@@ -151,27 +152,29 @@ class DirectoryPlace:
         with (self._incoming / name).open("ab") as file:
             file.write(data)
 
-    async def examine(self, offer: Offer) -> str | None:
-        """Check that all files, and the state in them, match the offer. Returns None, or what is wrong."""
+    async def verify(self, offer: SnapshotOffer) -> str | None:
+        """Check that all files, and the state in them, match the offer. Return None, or what is wrong."""
         for file in offer.files:
-            found = await in_thread(digest_of)(self._incoming / file.name)
-            if found != file.sha256:
-                return f"{file.name} has {found}; the offer says {file.sha256}"
+            actual_digest = await in_thread(hash_file)(self._incoming / file.name)
+            if actual_digest != file.sha256:
+                return f"{file.name} has {actual_digest}; the offer says {file.sha256}"
         return await self._check(self._incoming, offer.manifest)
 
     @in_thread
-    def seal(self, offer: Offer) -> None:
-        """Sync everything, then mark the checkpoint durably as `ready`."""
+    def mark_ready(self, offer: SnapshotOffer) -> None:
+        """Sync all received files, and then mark the checkpoint durably as ready to be installed."""
         for file in offer.files:
             kv.sync_file(self._incoming / file.name)
         kv.sync_directory(self._incoming)
         kv.sync_directory(self._data)
         exits.failpoint("install.synced")
-        kv.replace_file(self._data / READY_NAME, msgspec.json.encode(Ready(offer.manifest, self._next_store())))
+        kv.replace_file(
+            self._data / READY_NAME, msgspec.json.encode(ReadyMarker(offer.manifest, self._next_store_name()))
+        )
         exits.failpoint("install.ready")
 
-    def _next_store(self) -> str:
-        number = _STORE.fullmatch(current_store(self._data).name)["number"]  # type: ignore[index]
+    def _next_store_name(self) -> str:
+        number = _STORE.fullmatch(current_store_path(self._data).name)["number"]  # type: ignore[index]
         return f"{FIRST_STORE}-{int(number or 0) + 1}"
 
     async def discard(self) -> None:
@@ -185,21 +188,22 @@ class DirectoryPlace:
 
     # --- at the next start --------------------------------------------------------------------------------------------
 
-    def ready(self) -> Manifest | None:
-        """The checkpoint that the next start will make the store, or None."""
-        ready = self._ready()
+    def ready_manifest(self) -> Manifest | None:
+        """Return the manifest of the checkpoint that the next start will make the store, or None."""
+        ready = self._read_ready_marker()
         return None if ready is None else ready.manifest
 
     def is_moved(self) -> bool:
-        """Whether this node's own log, term and vote are already in the checkpoint, and it has its name as a store."""
-        ready = self._ready()
+        """Return whether the ready checkpoint has already got this node's log, term and vote, and its name as a
+        store."""
+        ready = self._read_ready_marker()
         return ready is not None and not self._incoming.exists() and (self._data / ready.store).exists()
 
     def open_current(self) -> RocksKeyValue:
-        return RocksKeyValue.open(current_store(self._data))
+        return RocksKeyValue.open(current_store_path(self._data))
 
     def open_incoming(self) -> RocksKeyValue:
-        """The ready checkpoint. Raises Corrupt if files of it are gone or damaged: a peer has others."""
+        """Open the ready checkpoint. Raise Corrupt if files are missing or damaged, so that it is fetched again."""
         try:
             with exits.raised():
                 return RocksKeyValue.open(self._incoming)
@@ -210,9 +214,9 @@ class DirectoryPlace:
                 raise Corrupt(f"{stop.reason}: {stop.facts}") from None
             exits.fatal(stop.code, stop.reason, **stop.facts)
 
-    def switch(self) -> None:
+    def switch_store(self) -> None:
         """Make the ready checkpoint the store, durably, and remove the old one."""
-        ready = self._ready()
+        ready = self._read_ready_marker()
         assert ready is not None
         if self._incoming.exists():
             (self._incoming / OFFER_NAME).unlink(missing_ok=True)
@@ -223,28 +227,28 @@ class DirectoryPlace:
         exits.failpoint("install.switched")
         for path in self._data.iterdir():
             if _STORE.fullmatch(path.name) and path.name != ready.store:
-                _remove(path)
+                _remove_old_store(path)
         exits.failpoint("install.removed")
-        self.withdraw()
+        self.remove_ready()
 
-    def withdraw(self) -> None:
+    def remove_ready(self) -> None:
         """Remove the ready checkpoint. `install.ready` is removed first, so that it never names missing files."""
         (self._data / READY_NAME).unlink()
         kv.sync_directory(self._data)
         exits.failpoint("install.withdrawn")
         self._clear()
 
-    def _ready(self) -> Ready | None:
+    def _read_ready_marker(self) -> ReadyMarker | None:
         path = self._data / READY_NAME
         try:
-            return msgspec.json.decode(path.read_bytes(), type=Ready)
+            return msgspec.json.decode(path.read_bytes(), type=ReadyMarker)
         except FileNotFoundError:
             return None
         except (OSError, *UNREADABLE) as error:
             exits.fatal(ExitCode.DAMAGED, "install.ready cannot be read", path=str(path), error=str(error))
 
 
-def _remove(store: Path) -> None:
+def _remove_old_store(store: Path) -> None:
     """Remove a store that is not in use any more. An operator may have made it a link, or mounted a disk there."""
     try:
         store.unlink() if store.is_symlink() else shutil.rmtree(store)
@@ -252,12 +256,12 @@ def _remove(store: Path) -> None:
         _log.warning("an old store cannot be removed", path=str(store), error=str(error))
 
 
-class MemoryPlace:
-    """The in-memory version, for tests and the simulator. It holds the node's store and outlives the node.
+class MemoryInbox:
+    """An in-memory replacement for `DirectoryInbox`. It holds the node's store, and outlives the node.
 
     Args:
         make: creates an empty store.
-        check: as in `DirectoryPlace`, but it gets the received store.
+        check: as in `DirectoryInbox`, but it gets the received store.
     """
 
     def __init__(
@@ -267,36 +271,38 @@ class MemoryPlace:
     ) -> None:
         self._make, self._check = make, check
         self.store = make()
-        self._offer: Offer | None = None
+        self._offer: SnapshotOffer | None = None
         self._files: dict[str, bytes] = {}
         self._arrived: MemoryKeyValue | None = None
         self._manifest: Manifest | None = None
 
     def crash(self) -> None:
-        """Simulate a power cut: a checkpoint that was not sealed is lost. The caller handles the crash of the store
-        in use."""
+        """Simulate a power cut, which loses a checkpoint that was not marked as ready.
+
+        The caller simulates the crash of the store in use.
+        """
         if self._manifest is None:
             self._offer, self._files, self._arrived = None, {}, None
 
-    def offered(self) -> Offer | None:
+    def current_offer(self) -> SnapshotOffer | None:
         return self._offer
 
-    async def begin(self, offer: Offer) -> None:
+    async def start_download(self, offer: SnapshotOffer) -> None:
         self._offer, self._files, self._arrived = offer, {file.name: b"" for file in offer.files}, None
 
-    def size(self, name: str) -> int:
+    def received_size(self, name: str) -> int:
         return len(self._files[name])
 
     async def append(self, name: str, data: bytes) -> None:
         self._files[name] += data
 
-    async def examine(self, offer: Offer) -> str | None:
+    async def verify(self, offer: SnapshotOffer) -> str | None:
         for file in offer.files:
             if digest_file([self._files[file.name]]) != file.sha256:
                 return f"{file.name} differs from the offer"
         return self._check(self.open_incoming(), offer.manifest)
 
-    async def seal(self, offer: Offer) -> None:
+    async def mark_ready(self, offer: SnapshotOffer) -> None:
         exits.failpoint("install.synced")
         self._manifest = offer.manifest
         exits.failpoint("install.ready")
@@ -304,7 +310,7 @@ class MemoryPlace:
     async def discard(self) -> None:
         self._offer, self._files, self._arrived = None, {}, None
 
-    def ready(self) -> Manifest | None:
+    def ready_manifest(self) -> Manifest | None:
         return self._manifest
 
     def is_moved(self) -> bool:
@@ -321,35 +327,35 @@ class MemoryPlace:
             self._arrived = arrived
         return self._arrived
 
-    def switch(self) -> None:
+    def switch_store(self) -> None:
         self.store = self.open_incoming()
         exits.failpoint("install.switched")
-        self.withdraw()
+        self.remove_ready()
 
-    def withdraw(self) -> None:
+    def remove_ready(self) -> None:
         self._offer, self._files, self._arrived, self._manifest = None, {}, None, None
 
 
-Place = DirectoryPlace | MemoryPlace
+SnapshotInbox = DirectoryInbox | MemoryInbox
 """Receives one checkpoint at a time, and makes it the store at the next start."""
 
 
-def digest_of(path: Path) -> str:
-    """`sha256-…` of a file."""
+def hash_file(path: Path) -> str:
+    """Return the digest of a file's content, in the form `sha256-…`."""
     with path.open("rb") as file:
         return digest_file(iter(lambda: file.read(READ_BYTES), b""))
 
 
-async def list_files(directory: Path, names: Iterable[str]) -> tuple[File, ...]:
-    """These files below a directory. Each is read once. Raises OSError: an operator may have removed one."""
+async def describe_files(directory: Path, names: Iterable[str]) -> tuple[SnapshotFile, ...]:
+    """Return the size and digest of each named file below a directory. Raise OSError if one has been removed."""
     paths = [(name, directory / name) for name in names]
     return await asyncio.to_thread(
-        lambda: tuple(File(name, path.stat().st_size, digest_of(path)) for name, path in paths)
+        lambda: tuple(SnapshotFile(name, path.stat().st_size, hash_file(path)) for name, path in paths)
     )
 
 
-async def piece_of(path: Path, offset: int, size: int) -> bytes:
-    """Up to `size` bytes of a file. Raises OSError, as `list_files`."""
+async def read_chunk(path: Path, offset: int, size: int) -> bytes:
+    """Read up to `size` bytes of a file from an offset on, in a thread. Raise OSError if it has been removed."""
 
     def read() -> bytes:
         with path.open("rb") as file:

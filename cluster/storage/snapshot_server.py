@@ -1,6 +1,6 @@
 """Lends this node's snapshots to peers that are behind, to one peer at a time.
 
-A lent snapshot is kept until its borrower has been silent for a while: `Snapshots` asks `is_lent` before it removes
+A lent snapshot is kept until its borrower has been silent for a while: `SnapshotTaker` asks `is_lent` before it removes
 one. Nothing is copied or held in memory, and this module does not decide which peer should install what.
 """
 
@@ -13,118 +13,122 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from cluster.runtime.clock import Clock
-from cluster.storage.snapshot_install import READ_BYTES, File, Offer
+from cluster.storage.snapshot_install import READ_BYTES, SnapshotFile, SnapshotOffer
 from swoosh.snapshot import Manifest
 
 LOAN_SECONDS = 60.0
 """A borrower that has sent no request for this long has found another donor, or has died."""
 
 
-class Lendable(Protocol):
-    """What a shelf of snapshots must offer to be lent from (cluster/storage/snapshots.py)."""
+class SnapshotSource(Protocol):
+    """The methods that a storage of snapshots needs so that peers can download from it (see snapshots.py)."""
 
     def manifests(self) -> list[Manifest]: ...
 
-    async def files(self, index: int) -> tuple[File, ...]:
-        """The files of the complete snapshot at `index`."""
+    async def files(self, index: int) -> tuple[SnapshotFile, ...]:
+        """Return the files of the complete snapshot at `index`."""
         ...
 
     async def read(self, index: int, name: str, offset: int, size: int) -> bytes:
-        """Up to `size` bytes of one of these files."""
+        """Read up to `size` bytes of a snapshot's file, from an offset on."""
         ...
 
 
 @dataclass(slots=True)
-class Loan:
-    """The borrower, the snapshot, and its files in the order in which they are read."""
+class SnapshotLoan:
+    """A snapshot that a peer is downloading: the peer, the snapshot's index, and its files in reading order."""
 
     peer: str
     index: int
     until: float
-    files: tuple[File, ...] = ()
+    files: tuple[SnapshotFile, ...] = ()
 
-    def is_read(self, name: str, end: int) -> bool:
-        """Whether these bytes of this file are the last ones of the snapshot."""
+    def is_last_chunk(self, name: str, end: int) -> bool:
+        """Return whether a read of this file up to the offset ``end`` completes the download."""
         last = self.files[-1]
         return name == last.name and end >= last.size
 
 
-class Donor:
-    """Lends the snapshots of one node."""
+class SnapshotDonor:
+    """Serves this node's snapshots to one peer at a time, and keeps track of the current download."""
 
-    def __init__(self, node: str, shelf: Lendable, clock: Clock) -> None:
+    def __init__(self, node: str, shelf: SnapshotSource, clock: Clock) -> None:
         self._node, self._shelf, self._clock = node, shelf, clock
-        self._loan: Loan | None = None
+        self._loan: SnapshotLoan | None = None
         self.backed_up_at = clock.monotonic()
         """When a backup was last read to its end, or when the node started."""
 
     @property
-    def loan(self) -> Loan | None:
+    def loan(self) -> SnapshotLoan | None:
         """The current loan, or None."""
         if self._loan is not None and self._clock.monotonic() >= self._loan.until:
             self._loan = None
         return self._loan
 
     def is_lent(self, index: int) -> bool:
-        """Whether a peer is reading this snapshot."""
+        """Return whether a peer is reading this snapshot."""
         return self.loan is not None and self.loan.index == index
 
-    def newest(self) -> Manifest | None:
-        """The newest snapshot, or None."""
+    def newest_manifest(self) -> Manifest | None:
+        """Return the manifest of the newest snapshot, or None if there is none."""
         return max(self._shelf.manifests(), key=lambda manifest: manifest.last_applied_index, default=None)
 
-    async def offer(self, peer: str, index: int) -> Offer | None:
-        """Lend the snapshot at `index` to `peer`. None if it is gone, or if another peer is borrowing one."""
+    async def offer(self, peer: str, index: int) -> SnapshotOffer | None:
+        """Lend the snapshot at `index` to `peer`. Return None if it is gone, or if another peer is borrowing one."""
         if self.loan is not None and self.loan.peer != peer:
             return None
         manifest = next((each for each in self._shelf.manifests() if each.last_applied_index == index), None)
         if manifest is None:
             return None
-        loan = self._loan = Loan(peer, index, math.inf)
+        loan = self._loan = SnapshotLoan(peer, index, math.inf)
         try:
             loan.files = await self._shelf.files(index)
         except BaseException:
-            self._end(loan)
+            self._end_loan(loan)
             raise
-        loan.until = self._due()
-        return Offer(self._node, manifest, loan.files)
+        loan.until = self._next_expiry()
+        return SnapshotOffer(self._node, manifest, loan.files)
 
     async def read(self, peer: str, index: int, name: str, offset: int, size: int) -> bytes | None:
-        """A piece of a file of the snapshot lent to `peer`; empty after the end of the file, None if it is not lent
-        to this peer, or was removed."""
+        """Read a chunk of a file of the snapshot that is lent to `peer`.
+
+        Return no bytes after the end of the file, and None if the snapshot is not lent to this peer or was removed.
+        """
         loan = self.loan
         if loan is None or (loan.peer, loan.index) != (peer, index) or name not in (file.name for file in loan.files):
             return None
-        loan.until = self._due()
+        loan.until = self._next_expiry()
         try:
             piece = await self._shelf.read(index, name, offset, min(size, READ_BYTES))
         except OSError:  # an operator may remove snapshots to make room
-            self._end(loan)
+            self._end_loan(loan)
             return None
-        if loan.is_read(name, offset + len(piece)):
-            self._end(loan)
+        if loan.is_last_chunk(name, offset + len(piece)):
+            self._end_loan(loan)
         return piece
 
     @asynccontextmanager
-    async def lent(self, borrower: str, index: int) -> AsyncIterator[Offer | None]:
-        """Lend the snapshot at `index` within this block. As `offer`, but nobody else may be borrowing one, whatever
-        its name."""
+    async def lend(self, borrower: str, index: int) -> AsyncIterator[SnapshotOffer | None]:
+        """Lend the snapshot at `index` for the duration of this block.
+
+        Unlike `offer`, this gives None during any other loan, even one to a borrower of the same name.
+        """
         offer = None if self.loan is not None else await self.offer(borrower, index)
         loan = self._loan
         try:
             yield offer
         finally:
             if offer is not None and loan is not None:
-                self._end(loan)
+                self._end_loan(loan)
 
-    def recall(self) -> None:
+    def cancel_loan(self) -> None:
         """End the current loan, because its snapshot is being deleted. The borrower's next read fails."""
         self._loan = None
 
-    def _end(self, loan: Loan) -> None:
-        """Let other peers borrow."""
+    def _end_loan(self, loan: SnapshotLoan) -> None:
+        """End a loan if it is still the current one, so that other peers can borrow."""
         if self._loan is loan:
             self._loan = None
 
-    def _due(self) -> float:
+    def _next_expiry(self) -> float:
         return self._clock.monotonic() + LOAN_SECONDS

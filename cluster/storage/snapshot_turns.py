@@ -1,4 +1,4 @@
-"""The members share the work that snapshots cause.
+"""Divides among the members the work of taking snapshots and of replaying the log between them.
 
 The log is divided into sections of equal length, and they belong to the members in turn. A snapshot is due where a
 section begins. Its new owner takes the snapshot first, and the owner of the section before takes it last. So the
@@ -14,27 +14,29 @@ from typing import NamedTuple
 SECTION_ENTRIES = 10_000
 
 
-class Turns(NamedTuple):
-    """Which sections belong to one member. ``place`` is its number among the ``members``, from 0, and ``section`` the
-    number of entries in a section."""
+class SnapshotSchedule(NamedTuple):
+    """Says which sections of the log one member replays, and when it takes its snapshots.
+
+    ``place`` is the member's number among the ``members``, from 0. ``section`` is the number of entries in a section.
+    """
 
     place: int = 0
     members: int = 1
     section: int = SECTION_ENTRIES
 
-    def next_section(self, index: int) -> int:
-        """Where the section after the one with this entry begins."""
+    def next_section_start(self, index: int) -> int:
+        """Return the first index of the section that follows the one with this entry."""
         return (index // self.section + 1) * self.section
 
-    def order(self, index: int) -> int:
-        """How many members take the snapshot at this entry before this member."""
+    def members_ahead(self, index: int) -> int:
+        """Return how many members take the snapshot that is due at this entry before this member does."""
         return (self.place - index // self.section) % self.members
 
-    def replays(self, base: int, target: int) -> bool:
-        """Whether this member replays the entries between its snapshots at ``base`` and ``target``."""
+    def should_replay(self, base: int, target: int) -> bool:
+        """Return whether this member replays the entries between its snapshots at ``base`` and ``target``."""
         first = base // self.section
         sections = range(first, max(target // self.section, first + 1))
         return any(section % self.members == self.place for section in sections)
 
 
-ALONE = Turns()
+ALONE = SnapshotSchedule()

@@ -1,4 +1,4 @@
-"""Snapshots: checkpoints of the whole store, each with a manifest that describes its state.
+"""Takes and keeps snapshots, which are checkpoints of the whole store with a manifest that describes its state.
 
 A snapshot is taken after a number of entries (snapshot_turns.py) and when a project enters REVERB (Brief §8), but never
 before the minimum interval has passed. The newest two are kept. A snapshot costs hard links, not copies: RocksDB never
@@ -9,7 +9,7 @@ description and making the links. Both happen on the event loop, without an awai
 thread does the slow work before and after: first it flushes memory to table files, which changes nothing that can be
 read; afterwards it syncs the manifest and removes old snapshots, whose files no longer change. If the snapshots are on
 another file system than the store, it also copies the files there. The thread neither reads nor writes state.
-``settle`` waits for it, so that the store is not closed while it works.
+``wait_until_idle`` waits for it, so that the store is not closed while it works.
 
 Each snapshot is checked before the next is taken. A check uses only idle time, so on a busy node it can last as long as
 the load. Only a snapshot that an operator orders does not wait for it.
@@ -36,8 +36,8 @@ from cluster.runtime.exits import ExitCode
 from cluster.runtime.together import end_all, until_one_ends
 from cluster.storage import kv
 from cluster.storage.kv import KeyValue, MemoryKeyValue, RocksKeyValue
-from cluster.storage.snapshot_install import File, digest_of, piece_of
-from cluster.storage.snapshot_turns import ALONE, Turns
+from cluster.storage.snapshot_install import SnapshotFile, hash_file, read_chunk
+from cluster.storage.snapshot_turns import ALONE, SnapshotSchedule
 from cluster.storage.store import Store
 from swoosh import snapshot
 from swoosh.chart import Chart
@@ -66,12 +66,12 @@ _FILES = re.compile(
 
 _log = structlog.get_logger(__name__)
 
-Check = Callable[[Path | None, Path, bool], Awaitable[str | None]]
+SnapshotCheck = Callable[[Path | None, Path, bool], Awaitable[str | None]]
 """Called with the previous snapshot (None if there is none), the newest, and whether to replay the log from one to the
 other. Returns what the newest contradicts, or None."""
 
 
-class Snapshots:
+class SnapshotTaker:
     """Takes snapshots in the background, one at a time.
 
     Args:
@@ -90,15 +90,15 @@ class Snapshots:
     def __init__(
         self,
         store: Store,
-        shelf: Shelf,
+        shelf: SnapshotStorage,
         chart: Chart,
         clock: Clock,
         *,
-        turns: Turns = ALONE,
+        turns: SnapshotSchedule = ALONE,
         min_interval: float = MIN_INTERVAL_SECONDS,
         first_after: float = FIRST_AFTER_SECONDS,
         apart: float = 0.0,
-        check: Check | None = None,
+        check: SnapshotCheck | None = None,
         on_contradiction: Callable[[str], Awaitable[None]] | None = None,
         is_lent: Callable[[int], bool] = lambda index: False,
         recall: Callable[[], None] = lambda: None,
@@ -107,22 +107,22 @@ class Snapshots:
         self._store, self._shelf, self._clock = store, shelf, clock
         self.turns, self._min_interval, self._check, self._is_lent = turns, min_interval, check, is_lent
         self._on_contradiction, self._may_write, self._recall = on_contradiction, may_write, recall
-        self._reverb_transitions = frozenset(_reverb_transitions(chart))
+        self._reverb_transitions = frozenset(_find_reverb_transitions(chart))
         self._kept = shelf.manifests()
         self._first_after, self._apart = first_after, apart
         self._scheduled: Handle | None = None
-        self._due = turns.next_section(self._newest_index)
+        self._due = turns.next_section_start(self._newest_index)
         self._removed = 0
-        self._asked = asyncio.Event()
+        self._requested = asyncio.Event()
         self._may_take = asyncio.Event()
-        """Set when the checks have caught up, or by an order. A snapshot that is asked for waits for it."""
+        """This is set when the checks have caught up, or by `force`. A requested snapshot waits for it."""
         self._taken = asyncio.Event()
         """Set while a snapshot waits for its check to begin."""
         self._needed: tuple[int, ...] = (self._newest_index,)
         """The snapshots that the running check reads, or the one at which the next will begin."""
         self._check_began: float | None = None
         self._checking: asyncio.Future[str | None] | None = None
-        self._turn = asyncio.Lock()  # guards no state: the shelf works on one snapshot at a time
+        self._lock = asyncio.Lock()  # guards no state: the shelf works on one snapshot at a time
         self._is_replacing = self._was_replaced = False
         self._replaced = Bell()
         self.verified = 0
@@ -143,39 +143,41 @@ class Snapshots:
     def _newest_index(self) -> int:
         return self._kept[-1].last_applied_index if self._kept else 0
 
-    def kept(self) -> list[Manifest]:
-        """The manifests of all snapshots, oldest first."""
+    def manifests(self) -> list[Manifest]:
+        """Return the manifests of all snapshots, oldest first."""
         return list(self._kept)
 
     def on_applied(self, applied: Applied) -> None:
-        """Note an applied entry. If it makes a snapshot due, ask for it when it is this member's turn."""
+        """Schedule a snapshot for this member's turn if the applied entry makes one due, and count removed records."""
         index = applied.position.index
-        turned = any(record.transition_name in self._reverb_transitions for record, _ in applied.records)
-        if (turned or index >= self._due) and self._scheduled is None:
+        entered_reverb = any(record.transition_name in self._reverb_transitions for record, _ in applied.records)
+        if (entered_reverb or index >= self._due) and self._scheduled is None:
             self._scheduled = self._clock.call_later(self._seconds_until_turn(index), self.request)
         self._removed += sum(each.upto - each.after for each in applied.removals if not each.is_erasure)
 
     def _seconds_until_turn(self, index: int) -> float:
-        return self._apart * self.turns.order(index)
+        return self._apart * self.turns.members_ahead(index)
 
     def request(self) -> None:
         """Ask for a snapshot. It is taken when the one before is checked and the minimum interval has passed."""
-        self._asked.set()
+        self._requested.set()
 
-    def order(self) -> None:
-        """Ask for a snapshot on behalf of an operator, as for a backup. It waits for the minimum interval, but not for
-        a check."""
-        self._asked.set()
+    def force(self) -> None:
+        """Ask for a snapshot that waits only for the minimum interval and not for a check, as a backup needs it."""
+        self._requested.set()
         self._may_take.set()
 
     async def run(self, machine: Machine) -> None:
         """Take a snapshot soon after the start, and then whenever one is asked for, until cancelled."""
         await self._clock.sleep(self._first_after + self._seconds_until_turn(machine.position.index))
-        self.order()
-        await until_one_ends(self._keep_taking(machine), self._keep_checking(), self._free_removed())
+        self.force()
+        await until_one_ends(self._keep_taking(machine), self._keep_checking(), self._replace_after_removals())
 
-    async def _free_removed(self) -> None:
-        """A quiet node takes snapshots rarely, and its old ones would hold on to the disk space of removed records."""
+    async def _replace_after_removals(self) -> None:
+        """Request new snapshots after retention has removed many records, until cancelled.
+
+        A quiet node takes snapshots rarely, and its old ones would hold on to the disk space of the removed records.
+        """
         wanted = 0
         while True:
             await self._clock.sleep(AFTER_REMOVAL_SECONDS)
@@ -187,9 +189,9 @@ class Snapshots:
 
     async def _keep_taking(self, machine: Machine) -> None:
         while True:
-            await self._asked.wait()
+            await self._requested.wait()
             await self._may_take.wait()
-            self._asked.clear()
+            self._requested.clear()
             self._may_take.clear()
             await self.take(machine)
             self._taken.set()
@@ -206,8 +208,10 @@ class Snapshots:
                 self._may_take.set()
 
     async def _check_newest(self) -> bool:
-        """Check the newest snapshot against the last one that was checked, which covers any in between. Returns False
-        if it was replaced before the check had ended."""
+        """Check the newest snapshot against the last one that was checked, which also covers any in between.
+
+        Return False if the snapshot was replaced before the check had ended.
+        """
         if self._is_replacing:
             return False
         *older, target = (manifest.last_applied_index for manifest in self._kept)
@@ -215,7 +219,7 @@ class Snapshots:
         self._needed, self._check_began = (base, target), self._clock.monotonic()
         if self._check is not None:
             earlier = self._shelf.path(base) if base else None
-            replays = self.turns.replays(base, target) and not (self._was_replaced and earlier is None)
+            replays = self.turns.should_replay(base, target) and not (self._was_replaced and earlier is None)
             checking = self._checking = asyncio.ensure_future(self._check(earlier, self._shelf.path(target), replays))
             try:
                 await asyncio.wait([checking])
@@ -229,12 +233,12 @@ class Snapshots:
         return True
 
     @asynccontextmanager
-    async def replaced(self, machine: Machine) -> AsyncIterator[None]:
+    async def replace_all(self, machine: Machine) -> AsyncIterator[None]:
         """Delete all snapshots, also those that a check or a peer is reading, and take a new one after the block.
 
         No check runs within the block, so nothing writes to the history.
         """
-        async with self._turn:
+        async with self._lock:
             self._is_replacing = self._was_replaced = True
             try:
                 await end_all([] if self._checking is None else [self._checking])
@@ -243,7 +247,7 @@ class Snapshots:
                 await self._shelf.clear()
                 self._recall()  # a peer may have borrowed one meanwhile
                 yield
-                await self._take(machine)
+                await self._take_locked(machine)
             finally:
                 self._is_replacing = False
                 self._taken.set()
@@ -254,11 +258,11 @@ class Snapshots:
 
         ``machine`` must be the one that commits to the store.
         """
-        async with self._turn:
-            return await self._take(machine)
+        async with self._lock:
+            return await self._take_locked(machine)
 
-    async def _take(self, machine: Machine) -> Manifest:
-        self._due = self.turns.next_section(machine.position.index)
+    async def _take_locked(self, machine: Machine) -> Manifest:
+        self._due = self.turns.next_section_start(machine.position.index)
         if self._scheduled is not None:
             self._scheduled.cancel()
             self._scheduled = None
@@ -271,7 +275,7 @@ class Snapshots:
             return self._kept[-1]
         kept = [*(old for old in self._kept[: 1 - KEPT] if self._is_in_use(old.last_applied_index))]
         kept += [*self._kept[1 - KEPT :], manifest]
-        self._store.keep_snapshot(index, snapshot.encode(manifest), oldest=kept[0].last_applied_index)
+        self._store.save_snapshot_manifest(index, snapshot.encode(manifest), oldest=kept[0].last_applied_index)
         self._shelf.checkpoint(self._store.kv, index)
         exits.failpoint("snapshot.checkpoint")
         dropped = [old.last_applied_index for old in self._kept if old not in kept]
@@ -280,15 +284,18 @@ class Snapshots:
         _log.info("snapshot", index=index, cluster_hash=manifest.cluster_hash, hlc=manifest.last_applied_hlc)
         return manifest
 
-    async def settle(self) -> None:
-        """Return when no work on the store is left. Call it after cancelling ``run`` and before closing the store."""
-        await self._shelf.settle()
+    async def wait_until_idle(self) -> None:
+        """Wait until no work on the store is running.
+
+        Call this after cancelling ``run`` and before closing the store.
+        """
+        await self._shelf.wait_until_idle()
 
     def _is_in_use(self, index: int) -> bool:
         return index in self._needed or self._is_lent(index)
 
 
-class DirectoryShelf:
+class DiskSnapshotStorage:
     """Stores snapshots on disk: one directory per snapshot, named by its index.
 
     Other files in the directory are left alone: an operator may have configured a directory that is used for more.
@@ -300,33 +307,37 @@ class DirectoryShelf:
         self._staged: Path | None = None
         """The newest checkpoint, as long as it must be copied to its place."""
         self._digests: dict[tuple[int, int, int], str] = {}
-        """By inode, size and time of change: most files of a snapshot are in the next one, too."""
+        """The digests of files, by inode, size and time of change. Most files of a snapshot are in the next one too."""
         root.mkdir(parents=True, exist_ok=True)
         for path in root.iterdir():
-            if is_ours(path) and not (path / MANIFEST_NAME).exists():
+            if is_snapshot_directory(path) and not (path / MANIFEST_NAME).exists():
                 shutil.rmtree(path, ignore_errors=True)  # a check that this node began before may remove it as well
 
     def path(self, index: int) -> Path:
         return self._root / str(index)
 
     def manifests(self) -> list[Manifest]:
-        """The manifests of the complete snapshots, oldest first."""
-        found = []
+        """Return the manifests of the complete snapshots, oldest first."""
+        manifests = []
         for path in self._root.glob("*"):  # an operator may have removed the directory, too
             if path.name.isdecimal() and (path / MANIFEST_NAME).exists():
                 try:
-                    found.append(read_manifest(path))
+                    manifests.append(read_manifest(path))
                 except (Corrupt, OSError) as error:
                     _log.warning("a snapshot is unusable", path=str(path), error=str(error))
-        return sorted(found, key=lambda manifest: manifest.last_applied_index)
+        return sorted(manifests, key=lambda manifest: manifest.last_applied_index)
 
     async def prepare(self, store: KeyValue) -> None:
         assert isinstance(store, RocksKeyValue)
-        await self._in_thread(store.flush)
-        await self._in_thread(lambda: shutil.rmtree(store.staging, ignore_errors=True))  # a killed node left it
+        await self._run_in_thread(store.flush)
+        await self._run_in_thread(lambda: shutil.rmtree(store.staging, ignore_errors=True))  # a killed node left it
 
     def checkpoint(self, store: KeyValue, index: int) -> None:
-        """Make the links. RocksDB would copy files to another file system itself, and the whole node would wait."""
+        """Create the hard links of a checkpoint.
+
+        If the snapshots are on another file system, `finish` copies the files there later. RocksDB would copy them
+        itself, but the whole node would wait for that.
+        """
         assert isinstance(store, RocksKeyValue)
         self._root.mkdir(parents=True, exist_ok=True)
         store.checkpoint(store.staging)
@@ -337,50 +348,50 @@ class DirectoryShelf:
 
     async def finish(self, manifest: Manifest, drop: list[int]) -> None:
         """Make the snapshot complete and durable, and remove those at ``drop``."""
-        await self._in_thread(lambda: self.complete(manifest, drop))
+        await self._run_in_thread(lambda: self.finish_blocking(manifest, drop))
 
     async def clear(self) -> None:
         """Remove all snapshots, and what is left of any, as far as that is possible."""
 
         def remove() -> None:
-            for path in list(filter(is_ours, self._root.glob("*"))):
+            for path in list(filter(is_snapshot_directory, self._root.glob("*"))):
                 with suppress(OSError):
                     (path / MANIFEST_NAME).unlink()
                 shutil.rmtree(path, ignore_errors=True)
 
-        await self._in_thread(remove)
+        await self._run_in_thread(remove)
 
-    async def files(self, index: int) -> tuple[File, ...]:
-        """The files of the complete snapshot at ``index``, without its manifest."""
-        return await asyncio.to_thread(self._list, self.path(index))
+    async def files(self, index: int) -> tuple[SnapshotFile, ...]:
+        """Return the files of the complete snapshot at ``index``, without its manifest."""
+        return await asyncio.to_thread(self._describe_files, self.path(index))
 
-    def _list(self, path: Path) -> tuple[File, ...]:
-        listed, found = list[File](), set[tuple[int, int, int]]()
+    def _describe_files(self, path: Path) -> tuple[SnapshotFile, ...]:
+        listed, identities = list[SnapshotFile](), set[tuple[int, int, int]]()
         for file in sorted(file for file in path.iterdir() if file.name not in (MANIFEST_NAME, CLEANED_NAME)):
             status = file.stat()
-            same = status.st_ino, status.st_size, status.st_mtime_ns
-            digest = self._digests[same] = self._digests.get(same) or digest_of(file)
-            listed.append(File(file.name, status.st_size, digest))
-            found.add(same)
-        for gone in self._digests.keys() - found:
+            identity = status.st_ino, status.st_size, status.st_mtime_ns
+            digest = self._digests[identity] = self._digests.get(identity) or hash_file(file)
+            listed.append(SnapshotFile(file.name, status.st_size, digest))
+            identities.add(identity)
+        for gone in self._digests.keys() - identities:
             self._digests.pop(gone, None)
         return tuple(listed)
 
     async def read(self, index: int, name: str, offset: int, size: int) -> bytes:
-        """Up to ``size`` bytes of one of these files."""
-        return await piece_of(self.path(index) / name, offset, size)
+        """Read up to ``size`` bytes of a snapshot's file, from an offset on."""
+        return await read_chunk(self.path(index) / name, offset, size)
 
-    async def settle(self) -> None:
-        """Return when no work on the store is left."""
+    async def wait_until_idle(self) -> None:
+        """Wait until the thread has finished its work on the store."""
         if self._working is not None:
             await self._working
 
-    async def _in_thread(self, work: Callable[[], None]) -> None:
+    async def _run_in_thread(self, work: Callable[[], None]) -> None:
         self._working = asyncio.get_running_loop().run_in_executor(None, work)
-        await asyncio.shield(self._working)  # a thread cannot be cancelled, so `settle` still waits for it
+        await asyncio.shield(self._working)  # a thread cannot be cancelled, so `wait_until_idle` still waits for it
 
-    def complete(self, manifest: Manifest, drop: Sequence[int] = ()) -> None:
-        """As ``finish``, for a caller without an event loop."""
+    def finish_blocking(self, manifest: Manifest, drop: Sequence[int] = ()) -> None:
+        """Make the snapshot complete and durable and remove those at ``drop``, in the calling thread."""
         path = self.path(manifest.last_applied_index)
         try:
             if self._staged is not None:
@@ -399,9 +410,8 @@ class DirectoryShelf:
             exits.fatal(ExitCode.DISK, "a snapshot cannot be written", path=str(path), error=str(error))
 
 
-class MemoryShelf:
-    """The in-memory version: it keeps copies of a ``MemoryKeyValue``. It has no thread, so that simulated runs are
-    repeatable."""
+class MemorySnapshotStorage:
+    """Stores snapshots as copies of a ``MemoryKeyValue``. It has no thread, so that simulated runs are repeatable."""
 
     def __init__(self) -> None:
         self._taken: dict[int, MemoryKeyValue] = {}
@@ -423,8 +433,8 @@ class MemoryShelf:
         store.checkpoint(self.path(index))
         self._taken[index] = store.checkpoints.pop(self.path(index))
 
-    def taken(self, index: int) -> MemoryKeyValue:
-        """The copy at this index."""
+    def get_copy(self, index: int) -> MemoryKeyValue:
+        """Return the copy of the store that the snapshot at this index holds."""
         return self._taken[index]
 
     async def finish(self, manifest: Manifest, drop: list[int]) -> None:
@@ -435,23 +445,23 @@ class MemoryShelf:
     async def clear(self) -> None:
         self._taken, self._manifests, self._dumped = {}, {}, b""
 
-    async def files(self, index: int) -> tuple[File, ...]:
+    async def files(self, index: int) -> tuple[SnapshotFile, ...]:
         self._dumped = self._taken[index].dump()
-        return (File("tables", len(self._dumped), digest_file([self._dumped])),)
+        return (SnapshotFile("tables", len(self._dumped), digest_file([self._dumped])),)
 
     async def read(self, index: int, name: str, offset: int, size: int) -> bytes:
         return self._dumped[offset : offset + size]
 
-    async def settle(self) -> None:
+    async def wait_until_idle(self) -> None:
         pass
 
 
-Shelf = DirectoryShelf | MemoryShelf
+SnapshotStorage = DiskSnapshotStorage | MemorySnapshotStorage
 """Where snapshots are stored: in a directory, or in memory."""
 
 
-def is_ours(path: Path) -> bool:
-    """Whether this is a snapshot, or what is left of one, and not a directory of the operator with such a name."""
+def is_snapshot_directory(path: Path) -> bool:
+    """Return whether a directory is a snapshot or the remains of one, and not the operator's with a similar name."""
     return (
         _OURS.fullmatch(path.name) is not None
         and path.is_dir()
@@ -460,17 +470,17 @@ def is_ours(path: Path) -> bool:
 
 
 def read_manifest(path: Path) -> Manifest:
-    """The manifest of the snapshot at ``path``.
+    """Read the manifest of the snapshot at ``path``.
 
     Raises:
-        OSError: there is none.
-        Corrupt: it does not decode.
+        OSError: the snapshot has no manifest.
+        Corrupt: the manifest does not decode.
     """
     return snapshot.decode((path / MANIFEST_NAME).read_bytes())
 
 
 @contextmanager
-def opened(path: Path) -> Iterator[RocksKeyValue]:
+def open_snapshot_store(path: Path) -> Iterator[RocksKeyValue]:
     """Open the store in the snapshot at ``path``, on a temporary copy beside it.
 
     Opening a store writes to it, and a snapshot must stay as it was taken. Table files, which never change, are linked.
@@ -488,13 +498,13 @@ def opened(path: Path) -> Iterator[RocksKeyValue]:
 
 
 def remove_copies(directory: Path, process: int) -> None:
-    """Remove the copies below a directory that a process which was killed has left."""
+    """Remove the temporary copies of snapshots that a killed process has left in a directory."""
     for copy in directory.glob(f"*.reading-{process}"):
         shutil.rmtree(copy, ignore_errors=True)
 
 
-def _reverb_transitions(chart: Chart) -> Iterator[str]:
-    """Transitions that move a project's execution into REVERB."""
+def _find_reverb_transitions(chart: Chart) -> Iterator[str]:
+    """Yield the names of the transitions that move a project's execution into REVERB."""
     for transition in (row for each in chart.every() for row in each.transitions()):
         entered = {target for source, target in transition.targets.items() if source != target}
         if transition.region == "execution" and "REVERB" in entered:

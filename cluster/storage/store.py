@@ -1,4 +1,4 @@
-"""The state store: the machine reads from it, and each applied entry is written to it in one batch.
+"""Stores the replicated state: the machine reads from it, and each applied entry is written to it in one batch.
 
 The batch of an entry holds everything the entry changed, and its index. It is not synced, because the synced Raft log
 is the source of truth and both share one write-ahead log. So after a crash the store holds the state after *some*
@@ -23,7 +23,7 @@ import msgspec
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.storage import layout
-from cluster.storage.kv import Batch, Family, KeyValue
+from cluster.storage.kv import Family, KeyValue, KeyValueBatch
 from swoosh import canonical, idempotency, state, submission
 from swoosh.entry import CheckpointItem, DeliveredItem, MarkItem, PassedOverItem
 from swoosh.errors import UNDECODABLE, Corrupt
@@ -39,7 +39,7 @@ from swoosh.wal import WalRecord
 ORIGIN = Position(0, 0, 0)
 """The position of a new store: before the first entry of the log."""
 REJECTIONS_KEPT = 10_000
-REJECTIONS_A_SLICE = 256
+REJECTIONS_PER_SLICE = 256
 """The number of refusals read and decoded at once; that takes about a millisecond."""
 
 _APPLIED = struct.Struct(">QQQQQ")  # index, term, stamp, HLC milliseconds, HLC counter
@@ -48,8 +48,11 @@ T = TypeVar("T")
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
-    """What the members computed at index ``at``, according to the log: the hash of a majority and the members that
-    reported it, or no hash if there was no majority. ``stamp_us`` is when the log recorded it."""
+    """The result of comparing the members' state hashes at the index ``at``, as the log records it.
+
+    It has the hash of a majority and the members that reported it, or no hash if there was no majority. ``stamp_us`` is
+    when the log recorded it.
+    """
 
     at: int
     cluster_hash: str
@@ -58,28 +61,28 @@ class Checkpoint(msgspec.Struct, frozen=True):
 
 
 class Divergence(msgspec.Struct, frozen=True):
-    """This node computed ``ours`` at index ``at``, but a majority ``agreed`` on another hash."""
+    """Records that this node computed the hash ``ours`` at the index ``at``, but a majority ``agreed`` on another."""
 
     at: int
     ours: str
     agreed: str
 
 
-class _Noted(msgspec.Struct):
+class _RefusalFields(msgspec.Struct):
     """The fields of a refusal that a search needs."""
 
     project: str
     signer: str
 
 
-class _Keyed(msgspec.Struct):
-    """The field of a WAL record that leads to the row of its key. In a Decision Record it may be redacted."""
+class _IdemKeyField(msgspec.Struct):
+    """The idempotency key of a WAL record. It is read from there because a Decision Record may have it redacted."""
 
     idem_key: str
 
 
-class _Decided(msgspec.Struct):
-    """The field of a Decision Record under which it is found."""
+class _DecisionIdField(msgspec.Struct):
+    """The id of a Decision Record, which is the only field needed to find its row."""
 
     dr_id: str
 
@@ -94,7 +97,9 @@ class FirstRecord(msgspec.Struct, frozen=True):
 
 
 class Store:
-    """A ``swoosh.machine.Source`` on a key-value store, and the only writer of its state families.
+    """Reads and writes the replicated state and its records in a key-value store.
+
+    It implements ``swoosh.machine.Source``, and is the only writer of the families that hold the state.
 
     Raises:
         Corrupt: the store holds no state, or its position fails its checksum.
@@ -103,20 +108,20 @@ class Store:
     def __init__(self, kv: KeyValue) -> None:
         self.kv = kv
         self._position, self._last_hlc = self._read_applied()
-        self.checkpoint = self._document(layout.CHECKPOINT, Checkpoint)
+        self.checkpoint = self._read_document(layout.CHECKPOINT, Checkpoint)
         """The last state that a majority agreed on; None before the first."""
-        self.halt = self._document(layout.HALT, Checkpoint)
+        self.halt = self._read_document(layout.HALT, Checkpoint)
         """The last index at which no majority agreed, if none has agreed since; else None."""
-        self.divergence = self._document(layout.DIVERGED, Divergence)
-        """Set if this state was found to be wrong. No node may run on it."""
-        self.erased_at = self._document(layout.ERASED, int) or 0
+        self.divergence = self._read_document(layout.DIVERGED, Divergence)
+        """This is set if the state was found to be wrong. No node may run on it then."""
+        self.erased_at = self._read_document(layout.ERASED, int) or 0
         """The log index of the newest erasure of a project; 0 before the first."""
         newest = next(kv.iterate(Family.REJECTION, reverse=True), None)
-        self._refusals = 0 if newest is None else layout.number_of(newest[0]) + 1
+        self._refusals = 0 if newest is None else layout.decode_number(newest[0]) + 1
 
     @classmethod
     def create(cls, kv: KeyValue, rows: Iterable[Row], position: Position, meta: Mapping[str, bytes]) -> Store:
-        """Write the first state into an empty store, synced. Only once for each store.
+        """Write the first state into an empty store, and sync it. Call this only once for each store.
 
         Args:
             rows: the rows of every project that exists at the start, from ``genesis.initial_rows``.
@@ -125,11 +130,11 @@ class Store:
         """
         if kv.get(Family.META, layout.APPLIED) is not None:
             exits.fatal(ExitCode.DAMAGED, "the store already holds a state")
-        batch = Batch()
+        batch = KeyValueBatch()
         for name, document in meta.items():
-            _put(batch, Family.META, name.encode(), document)
+            _put_with_checksum(batch, Family.META, name.encode(), document)
         _put_rows(batch, rows)
-        _put(batch, Family.META, layout.APPLIED, _pack_applied(position, ZERO))
+        _put_with_checksum(batch, Family.META, layout.APPLIED, _pack_applied(position, ZERO))
         kv.write(batch, sync=True)
         return cls(kv)
 
@@ -145,15 +150,15 @@ class Store:
                 applied=self._position.index,
             )
         last_hlc = max([self._last_hlc, *(HLC.parse(record.hlc) for record, _ in applied.records)])
-        batch = Batch()
+        batch = KeyValueBatch()
         _put_rows(batch, applied.rows)
         for removal in applied.removals:  # first, because a new record may use a removed key again
-            self._remove(batch, removal, applied)
+            self._remove_records(batch, removal, applied)
         _put_records(batch, applied)
-        for known in applied.forgotten:
-            batch.delete(Family.REGISTRY, layout.named(known.kind, known.subject))
+        for forgotten in applied.forgotten:
+            batch.delete(Family.REGISTRY, layout.join_key(forgotten.kind, forgotten.subject))
         for fact in applied.facts:
-            _put(batch, Family.REGISTRY, layout.named(fact.kind, fact.subject), canonical.encode(fact))
+            _put_with_checksum(batch, Family.REGISTRY, layout.join_key(fact.kind, fact.subject), canonical.encode(fact))
         for note in applied.notes:
             match note:
                 case CheckpointItem():
@@ -163,76 +168,82 @@ class Store:
                         self._put_delivered(batch, outbox, project, seq)
                 case PassedOverItem(outbox, project, seq):
                     self._put_delivered(batch, outbox, project, seq)
-                    row = layout.passed_over(outbox, project, seq)
-                    _put(batch, Family.OUTBOX, row, canonical.encode(tuple(note)))
+                    row = layout.passed_over_key(outbox, project, seq)
+                    _put_with_checksum(batch, Family.OUTBOX, row, canonical.encode(tuple(note)))
                 case MarkItem():
                     pass  # nodes only report these; nothing is stored
-        _put(batch, Family.META, layout.APPLIED, _pack_applied(applied.position, last_hlc))
+        _put_with_checksum(batch, Family.META, layout.APPLIED, _pack_applied(applied.position, last_hlc))
         self.kv.write(batch, sync=False)
         self._position, self._last_hlc = applied.position, last_hlc
 
-    def _remove(self, batch: Batch, removal: Removal, applied: Applied) -> None:
-        """Delete records and everything that belongs to them."""
+    def _remove_records(self, batch: KeyValueBatch, removal: Removal, applied: Applied) -> None:
+        """Add to the batch the deletion of a project's removed records, with their decisions, keys and submissions."""
         project = removal.project
         if not removal.after:
             new = (data for record, data in applied.records if record.project == project)
-            first = _decoded("first record", self.record(project, 1) or next(new), FirstRecord)
-            _put(batch, Family.WAL, layout.first_signer(project), canonical.encode(first))
+            first = _decode_json("first record", self.record(project, 1) or next(new), FirstRecord)
+            _put_with_checksum(batch, Family.WAL, layout.first_signer_key(project), canonical.encode(first))
         if removal.is_erasure:
-            self._erase(batch, removal, applied.position.index)
+            self._erase_records(batch, removal, applied.position.index)
             return
         # Row by row: every later read would have to consult each deleted range, and these steps are frequent.
-        start, end = layout.record(project, removal.after + 1), layout.record(project, removal.upto + 1)
-        for key, data in self._rows(Family.DECISION, start, end):
+        start, end = layout.record_key(project, removal.after + 1), layout.record_key(project, removal.upto + 1)
+        for key, data in self._iterate_rows(Family.DECISION, start, end):
             batch.delete(Family.DECISION, key)
-            batch.delete(Family.DECISION, layout.decision(id_of_decision(data)))
-        for key, data in self._rows(Family.WAL, start, end):
+            batch.delete(Family.DECISION, layout.decision_id_key(decode_decision_id(data)))
+        for key, data in self._iterate_rows(Family.WAL, start, end):
             batch.delete(Family.WAL, key)
-            idem_key = _decoded("WAL record", data, _Keyed).idem_key
+            idem_key = _decode_json("WAL record", data, _IdemKeyField).idem_key
             entry = self.ledger(project, idem_key)
             if entry is not None and entry.seq <= removal.upto:  # else it was used again after LEDGER_PRUNED
-                batch.delete(Family.LEDGER, layout.named(project, idem_key))
-        for key, _ in self._rows(Family.SUBMISSION, start, end):
+                batch.delete(Family.LEDGER, layout.join_key(project, idem_key))
+        for key, _ in self._iterate_rows(Family.SUBMISSION, start, end):
             batch.delete(Family.SUBMISSION, key)
 
-    def _erase(self, batch: Batch, removal: Removal, index: int) -> None:
-        """Delete all records of a project, however many they are. The rows that lead from the id of a Decision Record
-        to its number stay: finding them would take too long, and they have no text."""
+    def _erase_records(self, batch: KeyValueBatch, removal: Removal, index: int) -> None:
+        """Add to the batch the deletion of all records of a project, however many there are.
+
+        The rows that lead from the id of a Decision Record to its number stay: finding them would take too long, and
+        they have no text.
+        """
         for family in (Family.WAL, Family.DECISION, Family.SUBMISSION, Family.LEDGER):
-            batch.delete_range(family, *layout.under(removal.project))
-        for key, data in self._rows(Family.OUTBOX, *layout.all_passed_over()):
-            if _decoded("record passed over", data, PassedOverItem).project == removal.project:
+            batch.delete_range(family, *layout.prefix_range(removal.project))
+        for key, data in self._iterate_rows(Family.OUTBOX, *layout.all_passed_over_range()):
+            if _decode_json("record passed over", data, PassedOverItem).project == removal.project:
                 batch.delete(Family.OUTBOX, key)
-        _put(batch, Family.META, layout.ERASED, canonical.encode(index))
+        _put_with_checksum(batch, Family.META, layout.ERASED, canonical.encode(index))
         self.erased_at = index
 
-    def _put_delivered(self, batch: Batch, outbox: str, project: str, seq: int) -> None:
+    def _put_delivered(self, batch: KeyValueBatch, outbox: str, project: str, seq: int) -> None:
         """Record a delivery, but never lower the number: a later leader may not know what an earlier one delivered."""
-        if seq > self.delivered(outbox, project):
-            _put(batch, Family.OUTBOX, layout.delivered(outbox, project), layout.number(seq))
+        if seq > self.delivered_seq(outbox, project):
+            _put_with_checksum(batch, Family.OUTBOX, layout.delivery_key(outbox, project), layout.encode_number(seq))
 
     def mark_diverged(self, divergence: Divergence) -> None:
-        """Record, synced, that this state is wrong. Only replacing it with another node's state removes the mark."""
-        batch = Batch()
-        _put(batch, Family.META, layout.DIVERGED, canonical.encode(divergence))
+        """Record durably that this state is wrong. Only replacing it with another node's state removes the mark."""
+        batch = KeyValueBatch()
+        _put_with_checksum(batch, Family.META, layout.DIVERGED, canonical.encode(divergence))
         self.kv.write(batch, sync=True)
         self.divergence = divergence
 
-    def _put_checkpoint(self, batch: Batch, found: Checkpoint) -> None:
-        """Keep the newest agreement. It ends a disagreement that is not newer."""
-        if self.checkpoint is not None and found.at <= self.checkpoint.at:
+    def _put_checkpoint(self, batch: KeyValueBatch, checkpoint: Checkpoint) -> None:
+        """Store a checkpoint unless a newer one is stored.
+
+        One without a majority halts the cluster. One with a majority ends a halt that is not newer.
+        """
+        if self.checkpoint is not None and checkpoint.at <= self.checkpoint.at:
             return
-        if not found.cluster_hash:
-            self.halt = found
-            _put(batch, Family.META, layout.HALT, canonical.encode(found))
+        if not checkpoint.cluster_hash:
+            self.halt = checkpoint
+            _put_with_checksum(batch, Family.META, layout.HALT, canonical.encode(checkpoint))
             return
-        self.checkpoint = found
-        _put(batch, Family.META, layout.CHECKPOINT, canonical.encode(found))
-        if self.halt is not None and self.halt.at <= found.at:
+        self.checkpoint = checkpoint
+        _put_with_checksum(batch, Family.META, layout.CHECKPOINT, canonical.encode(checkpoint))
+        if self.halt is not None and self.halt.at <= checkpoint.at:
             self.halt = None
             batch.delete(Family.META, layout.HALT)
 
-    def reject(self, refused: Refused, at_us: int, signer: str = "") -> None:
+    def record_refusal(self, refused: Refused, at_us: int, signer: str = "") -> None:
         """Record a refusal for operators, on this node only and outside every hash.
 
         The oldest are dropped beyond ``REJECTIONS_KEPT``. ``at_us`` is this node's wall clock in microseconds,
@@ -244,49 +255,49 @@ class Store:
             refused = Refused(refused.code, reasons, refused.project, refused.transition)
         document = msgspec.to_builtins(refused)
         del document["type"]
-        batch = Batch()
+        batch = KeyValueBatch()
         note = canonical.encode({"at": at_us, "signer": signer, **document})
-        _put(batch, Family.REJECTION, layout.number(self._refusals), note)
+        _put_with_checksum(batch, Family.REJECTION, layout.encode_number(self._refusals), note)
         if self._refusals >= REJECTIONS_KEPT:
-            batch.delete(Family.REJECTION, layout.number(self._refusals - REJECTIONS_KEPT))
+            batch.delete(Family.REJECTION, layout.encode_number(self._refusals - REJECTIONS_KEPT))
         self.kv.write(batch, sync=False)
         self._refusals += 1
 
     def forget_refusals(self) -> None:
-        """Delete all recorded refusals. One that names no project may quote any of them."""
-        batch = Batch()
-        batch.delete_range(Family.REJECTION, b"", layout.number(self._refusals + 1))
+        """Delete all recorded refusals, as after an erasure. A refusal that names no project may quote any project."""
+        batch = KeyValueBatch()
+        batch.delete_range(Family.REJECTION, b"", layout.encode_number(self._refusals + 1))
         self.kv.write(batch, sync=False)
 
-    def keep_snapshot(self, index: int, manifest: bytes, *, oldest: int) -> None:
+    def save_snapshot_manifest(self, index: int, manifest: bytes, *, oldest: int) -> None:
         """Store the manifest of the snapshot that is about to be taken, and remove those below ``oldest``."""
-        batch = Batch()
-        _put(batch, Family.SNAPSHOT, layout.number(index), manifest)
-        batch.delete_range(Family.SNAPSHOT, layout.number(0), layout.number(oldest))
+        batch = KeyValueBatch()
+        _put_with_checksum(batch, Family.SNAPSHOT, layout.encode_number(index), manifest)
+        batch.delete_range(Family.SNAPSHOT, layout.encode_number(0), layout.encode_number(oldest))
         self.kv.write(batch, sync=False)
 
     # --- for the machine ----------------------------------------------------------------------------------------------
 
     def position(self) -> Position:
-        """The last applied entry."""
+        """Return the position of the last applied log entry."""
         return self._position
 
     def projects(self) -> Iterator[tuple[str, HeadSummary]]:
-        """All projects in the order of their ids, with the hashes from their head rows."""
-        for key, data in self._rows(Family.HEAD):
-            head = _decoded("head row", data, dict[str, Any])
+        """Yield all projects in the order of their ids, with the hashes from their head rows."""
+        for key, data in self._iterate_rows(Family.HEAD):
+            head = _decode_json("head row", data, dict[str, Any])
             yield key.decode(), HeadSummary(head["state_hash"], head["wal_head"], head["ledger_digest"])
 
     def first_records(self) -> Iterator[bytes]:
-        """The first WAL record of every project that has one, or else its ``FirstRecord``, in the order of the
-        projects' ids."""
+        """Yield each project's first WAL record, or its ``FirstRecord`` if that was removed, in the order of the
+        ids."""
         for key, _ in self.kv.iterate(Family.HEAD):
-            data = self.record(key.decode(), 1) or self._get(Family.WAL, layout.first_signer(key.decode()))
+            data = self.record(key.decode(), 1) or self._read_row(Family.WAL, layout.first_signer_key(key.decode()))
             if data is not None:
                 yield data
 
     def project(self, project_id: str) -> Project | None:
-        """A project, checked against its head row; None if it does not exist.
+        """Load a project and verify it against its head row. Return None if the project does not exist.
 
         Raises:
             Corrupt: its rows are damaged, or their hash differs from the one in the head row.
@@ -294,17 +305,20 @@ class Store:
         rows = self.rows(project_id)
         if not rows:
             return None
-        with _decoding(project_id):
-            return _checked(state.project_from_rows(project_id, rows), rows[0][1])
+        with _report_decode_errors(project_id):
+            return _verify_state_hash(state.project_from_rows(project_id, rows), rows[0][1])
 
     def rows(self, project_id: str) -> list[tuple[tuple[str, ...], bytes]]:
-        """The rows of a project, the head row first; none if it does not exist.
+        """Return the rows of a project, the head row first, or an empty list if the project does not exist.
 
         Raises:
-            Corrupt: one fails its checksum, or the head row is missing.
+            Corrupt: a row fails its checksum, or the head row is missing.
         """
-        rows = [(layout.path_of(key), data) for key, data in self._rows(Family.PROJECT, *layout.under(project_id))]
-        head = self._get(Family.HEAD, layout.named(project_id))
+        rows = [
+            (layout.decode_row_path(key), data)
+            for key, data in self._iterate_rows(Family.PROJECT, *layout.prefix_range(project_id))
+        ]
+        head = self._read_row(Family.HEAD, layout.join_key(project_id))
         if head is None:
             if rows:
                 raise Corrupt(f"project {project_id} has lost its head row")
@@ -312,115 +326,119 @@ class Store:
         return [((project_id,), head), *rows]
 
     def verify_project(self, project_id: str) -> Iterator[None]:
-        """Read and hash a project again, in small steps: one for each ``yield``.
+        """Read a project again and verify its hash, yielding after each small step.
 
         Entries applied meanwhile do not matter: the project is read as it was at the first step.
 
         Raises:
-            Corrupt: as ``project``.
+            Corrupt: its rows are damaged, or their hash differs from the one in the head row.
         """
-        found = self._rows(Family.PROJECT, *layout.under(project_id))
-        first = next(found, None)  # start the iteration now, so that it and the head read next show the same moment
-        head = self._get(Family.HEAD, layout.named(project_id))
+        remaining = self._iterate_rows(Family.PROJECT, *layout.prefix_range(project_id))
+        first = next(remaining, None)  # start the iteration now, so that it and the head read next show the same moment
+        head = self._read_row(Family.HEAD, layout.join_key(project_id))
         if head is None:
             return
-        rows = ((layout.path_of(key), data) for key, data in chain([] if first is None else [first], found))
-        with _decoding(project_id):
+        rows = ((layout.decode_row_path(key), data) for key, data in chain([] if first is None else [first], remaining))
+        with _report_decode_errors(project_id):
             project = yield from state.project_in_steps(project_id, chain([((project_id,), head)], rows))
-            _checked(project, head)
+            _verify_state_hash(project, head)
 
     def head(self, project_id: str) -> Head | None:
-        """The state hash and the ends of the chains of a project, from its head row."""
-        found = self._get(Family.HEAD, layout.named(project_id))
-        return None if found is None else _decoded("head row", found, Head)
+        """Return a project's state hash and the last hashes of its chains, or None if the project does not exist."""
+        data = self._read_row(Family.HEAD, layout.join_key(project_id))
+        return None if data is None else _decode_json("head row", data, Head)
 
     def ledger(self, project_id: str, idem_key: str) -> LedgerEntry | None:
-        """What an idempotency key was used for, or None."""
-        found = self._get(Family.LEDGER, layout.named(project_id, idem_key))
-        return None if found is None else idempotency.decode(found)
+        """Return the stored outcome for an idempotency key, or None if the key has not been used."""
+        data = self._read_row(Family.LEDGER, layout.join_key(project_id, idem_key))
+        return None if data is None else idempotency.decode(data)
 
     def facts(self) -> Iterator[Known]:
-        """The newest fact of each kind and subject."""
-        for _, data in self._rows(Family.REGISTRY):
-            yield _decoded("fact", data, Known)
+        """Yield the newest fact of each kind and subject."""
+        for _, data in self._iterate_rows(Family.REGISTRY):
+            yield _decode_json("fact", data, Known)
 
     def fact(self, key: bytes) -> bytes | None:
-        """The stored bytes of a fact, by its key in the family."""
-        return self._get(Family.REGISTRY, key)
+        """Return the stored bytes of a fact, by its key in the family."""
+        return self._read_row(Family.REGISTRY, key)
 
     # --- records ------------------------------------------------------------------------------------------------------
 
-    def removed(self, project_id: str) -> RemovedRecords | None:
-        """Up to where a project's records are removed; None while it has them all. It reads only one row."""
+    def removed_records(self, project_id: str) -> RemovedRecords | None:
+        """Return up to where a project's records have been removed, or None if it has all. This reads only one row."""
         return self.retention(project_id).removed or None
 
     def erasure(self, project_id: str) -> Erasure | None:
-        """Who has erased a project, and when; None if nobody has. It reads only one row."""
+        """Return who has erased a project and when, or None if it was not erased. This reads only one row."""
         return self.retention(project_id).erasure or None
 
     def retention(self, project_id: str) -> Retention:
-        """A project's own period, and what has left it. It reads only one row."""
-        found = self._get(*layout.row((project_id, "retention")))
-        return Retention() if found is None else _decoded("retention", found, Retention)
+        """Return a project's own retention period, and what has been removed from it. This reads only one row."""
+        data = self._read_row(*layout.row_key((project_id, "retention")))
+        return Retention() if data is None else _decode_json("retention", data, Retention)
 
     def first_seq(self, project_id: str) -> int:
-        """The sequence number of a project's oldest record that is not removed."""
-        removed = self.removed(project_id)
+        """Return the sequence number of a project's oldest record that is not removed."""
+        removed = self.removed_records(project_id)
         return removed.seq + 1 if removed else 1
 
     def record(self, project_id: str, seq: int) -> bytes | None:
-        """A project's n-th WAL record, in the bytes that were hashed, or None."""
-        return self._get(Family.WAL, layout.record(project_id, seq))
+        """Return a project's n-th WAL record, in the bytes that were hashed, or None."""
+        return self._read_row(Family.WAL, layout.record_key(project_id, seq))
 
     def wal(self, project_id: str, from_seq: int, limit: int) -> Iterator[bytes]:
-        """Up to ``limit`` WAL records of a project, starting at a sequence number, or after the removed ones."""
-        return islice(self._records(Family.WAL, project_id, from_seq), limit)
+        """Return up to ``limit`` WAL records of a project, starting at a sequence number, or after the removed ones."""
+        return islice(self._iterate_records(Family.WAL, project_id, from_seq), limit)
 
     def decision(self, dr_id: str) -> bytes | None:
-        """The Decision Record with this id, or None."""
-        place = self._get(Family.DECISION, layout.decision(dr_id))
-        return None if place is None else self._get(Family.DECISION, place)
+        """Return the Decision Record with this id, or None."""
+        key = self._read_row(Family.DECISION, layout.decision_id_key(dr_id))
+        return None if key is None else self._read_row(Family.DECISION, key)
 
     def decision_at(self, project_id: str, seq: int) -> bytes | None:
-        """The Decision Record that belongs to a project's n-th WAL record, or None."""
-        return self._get(Family.DECISION, layout.record(project_id, seq))
+        """Return the Decision Record that belongs to a project's n-th WAL record, or None."""
+        return self._read_row(Family.DECISION, layout.record_key(project_id, seq))
 
     def decisions(self, project_id: str, from_seq: int, limit: int) -> Iterator[bytes]:
-        """Up to ``limit`` Decision Records of a project, starting at a sequence number, or after the removed ones."""
-        return islice(self._records(Family.DECISION, project_id, from_seq), limit)
+        """Return up to ``limit`` Decision Records of a project, starting at a sequence number, or after the removed
+        ones."""
+        return islice(self._iterate_records(Family.DECISION, project_id, from_seq), limit)
 
     def submission(self, project_id: str, seq: int) -> bytes | None:
-        """The submission record that belongs to a project's n-th WAL record, or None."""
-        return self._get(Family.SUBMISSION, layout.record(project_id, seq))
+        """Return the submission record that belongs to a project's n-th WAL record, or None."""
+        return self._read_row(Family.SUBMISSION, layout.record_key(project_id, seq))
 
     def submissions(self, project_id: str, after: int) -> Iterator[tuple[int, bytes]]:
-        """The submission records of a project after a sequence number, each with its own number."""
-        start, end = layout.record(project_id, after + 1), layout.under(project_id)[1]
-        for key, data in self._rows(Family.SUBMISSION, start, end):
-            yield layout.record_of(key)[1], data
+        """Yield the submission records of a project after a sequence number, each with its own number."""
+        start, end = layout.record_key(project_id, after + 1), layout.prefix_range(project_id)[1]
+        for key, data in self._iterate_rows(Family.SUBMISSION, start, end):
+            yield layout.decode_record_key(key)[1], data
 
-    def delivered(self, outbox: str, project_id: str) -> int:
-        """The sequence number up to which an outbox has delivered a project's records; 0 before the first."""
-        found = self._get(Family.OUTBOX, layout.delivered(outbox, project_id))
-        return 0 if found is None else layout.number_of(found)
+    def delivered_seq(self, outbox: str, project_id: str) -> int:
+        """Return the sequence number up to which an outbox has delivered a project's records; 0 before the first."""
+        data = self._read_row(Family.OUTBOX, layout.delivery_key(outbox, project_id))
+        return 0 if data is None else layout.decode_number(data)
 
-    def passed_over(self, outbox: str) -> Iterator[PassedOverItem]:
-        """The records that an outbox passed over on an admin's request, by project and sequence number."""
-        for _, data in self._rows(Family.OUTBOX, *layout.passed_over_by(outbox)):
-            yield _decoded("record passed over", data, PassedOverItem)
+    def passed_over_records(self, outbox: str) -> Iterator[PassedOverItem]:
+        """Yield the records that an outbox has skipped on an admin's request, by project and sequence number."""
+        for _, data in self._iterate_rows(Family.OUTBOX, *layout.passed_over_range(outbox)):
+            yield _decode_json("record passed over", data, PassedOverItem)
 
     def rejections(self, project_id: str | None, signer: str | None) -> Iterator[list[bytes]]:
-        """This node's refusals, newest first. None matches every project or signer.
+        """Search this node's recorded refusals, newest first. None matches every project or signer.
 
-        Each step searches ``REJECTIONS_A_SLICE`` of them and yields the matches, perhaps none, so that a long search
+        Each step searches ``REJECTIONS_PER_SLICE`` of them and yields the matches, perhaps none, so that a long search
         does not block other requests.
         """
         below = self._refusals
         while rows := list(
-            islice(self._rows(Family.REJECTION, end=layout.number(below), reverse=True), REJECTIONS_A_SLICE)
+            islice(
+                self._iterate_rows(Family.REJECTION, end=layout.encode_number(below), reverse=True),
+                REJECTIONS_PER_SLICE,
+            )
         ):
-            below = layout.number_of(rows[-1][0])
-            yield [note for _, note in rows if _concerns(note, project_id, signer)]
+            below = layout.decode_number(rows[-1][0])
+            yield [note for _, note in rows if _refusal_matches(note, project_id, signer)]
 
     # --- beside the state ---------------------------------------------------------------------------------------------
 
@@ -430,73 +448,75 @@ class Store:
         return self._last_hlc
 
     def meta(self, name: str) -> bytes | None:
-        """A document that was given to ``create``, or None."""
-        return self._get(Family.META, name.encode())
+        """Return a document that was stored beside the state by ``create``, or None."""
+        return self._read_row(Family.META, name.encode())
 
     def manifest(self, index: int) -> bytes | None:
-        """The manifest stored for the snapshot at ``index``, or None."""
-        return self._get(Family.SNAPSHOT, layout.number(index))
+        """Return the manifest stored for the snapshot at ``index``, or None."""
+        return self._read_row(Family.SNAPSHOT, layout.encode_number(index))
 
-    def _records(self, family: Family, project_id: str, from_seq: int) -> Iterator[bytes]:
+    def _iterate_records(self, family: Family, project_id: str, from_seq: int) -> Iterator[bytes]:
         first = max(from_seq, self.first_seq(project_id))  # RocksDB would visit each deleted row before it
-        start, end = layout.record(project_id, first), layout.under(project_id)[1]
-        return (data for _, data in self._rows(family, start, end))
+        start, end = layout.record_key(project_id, first), layout.prefix_range(project_id)[1]
+        return (data for _, data in self._iterate_rows(family, start, end))
 
-    def _rows(
+    def _iterate_rows(
         self, family: Family, start: bytes = b"", end: bytes | None = None, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
-        """The keys in this range with their data. Each row is checked when it is reached."""
-        return ((key, opened(family, key, row)) for key, row in self.kv.iterate(family, start, end, reverse))
+        """Yield the keys in this range with their data. Each row's checksum is verified when the row is reached."""
+        return ((key, unwrap_row(family, key, row)) for key, row in self.kv.iterate(family, start, end, reverse))
 
-    def _get(self, family: Family, key: bytes) -> bytes | None:
+    def _read_row(self, family: Family, key: bytes) -> bytes | None:
         value = self.kv.get(family, key)
-        return None if value is None else opened(family, key, value)
+        return None if value is None else unwrap_row(family, key, value)
 
-    def _document(self, key: bytes, kind: type[T]) -> T | None:
-        data = self._get(Family.META, key)
-        return None if data is None else _decoded(key.decode(), data, kind)
+    def _read_document(self, key: bytes, kind: type[T]) -> T | None:
+        data = self._read_row(Family.META, key)
+        return None if data is None else _decode_json(key.decode(), data, kind)
 
     def _read_applied(self) -> tuple[Position, HLC]:
-        raw = self._get(Family.META, layout.APPLIED)
+        raw = self._read_row(Family.META, layout.APPLIED)
         if raw is None:
             raise Corrupt("the store holds no state: it was never created, or it has lost its position")
         index, term, stamp_us, ms, counter = _APPLIED.unpack(raw)
         return Position(index, term, stamp_us), HLC(ms, counter)
 
 
-def id_of_decision(data: bytes) -> str:
-    """The id in a stored Decision Record. Raises Corrupt if it does not decode."""
-    return _decoded("decision record", data, _Decided).dr_id
+def decode_decision_id(data: bytes) -> str:
+    """Return the id in a stored Decision Record. Raise Corrupt if the record does not decode."""
+    return _decode_json("decision record", data, _DecisionIdField).dr_id
 
 
-def _put_rows(batch: Batch, rows: Iterable[Row]) -> None:
+def _put_rows(batch: KeyValueBatch, rows: Iterable[Row]) -> None:
     for path, data in rows:
-        family, key = layout.row(path)
+        family, key = layout.row_key(path)
         if data is None:
             batch.delete(family, key)
         else:
-            _put(batch, family, key, data)
+            _put_with_checksum(batch, family, key, data)
 
 
-def _put_records(batch: Batch, applied: Applied) -> None:
+def _put_records(batch: KeyValueBatch, applied: Applied) -> None:
     """Store the entry's records and keys, except those that it has removed itself."""
     removed = {removal.project: removal.upto for removal in applied.removals}
     for project_id, idem_key, entry in applied.ledger:
         if entry.seq > removed.get(project_id, 0):
-            _put(batch, Family.LEDGER, layout.named(project_id, idem_key), idempotency.encode(entry))
+            _put_with_checksum(batch, Family.LEDGER, layout.join_key(project_id, idem_key), idempotency.encode(entry))
     for (record, data), (decided, decided_data) in zip(applied.records, applied.decisions, strict=True):
         if record.seq > removed.get(record.project, 0):
-            place = _place(record)
-            _put(batch, Family.WAL, place, data)
-            _put(batch, Family.DECISION, place, decided_data)
-            _put(batch, Family.DECISION, layout.decision(decided.dr_id), place)
+            key = _record_key(record)
+            _put_with_checksum(batch, Family.WAL, key, data)
+            _put_with_checksum(batch, Family.DECISION, key, decided_data)
+            _put_with_checksum(batch, Family.DECISION, layout.decision_id_key(decided.dr_id), key)
     for seq, submitted in applied.submissions:
         if seq > removed.get(submitted.project, 0):
-            _put(batch, Family.SUBMISSION, layout.record(submitted.project, seq), submission.encode(submitted))
+            _put_with_checksum(
+                batch, Family.SUBMISSION, layout.record_key(submitted.project, seq), submission.encode(submitted)
+            )
 
 
-def _place(record: WalRecord) -> bytes:
-    return layout.record(record.project, record.seq)
+def _record_key(record: WalRecord) -> bytes:
+    return layout.record_key(record.project, record.seq)
 
 
 def _pack_applied(position: Position, last_hlc: HLC) -> bytes:
@@ -504,38 +524,38 @@ def _pack_applied(position: Position, last_hlc: HLC) -> bytes:
 
 
 @contextmanager
-def _decoding(project_id: str) -> Iterator[None]:
+def _report_decode_errors(project_id: str) -> Iterator[None]:
     try:
         yield
     except (KeyError, TypeError, *UNDECODABLE) as error:
         raise Corrupt(f"project {project_id} does not decode: {error!r}") from None
 
 
-def _checked(project: Project, head_row: bytes) -> Project:
+def _verify_state_hash(project: Project, head_row: bytes) -> Project:
     claimed = state.stored_head(head_row).state_hash
     if project.state_hash != claimed:
         raise Corrupt(f"project {project.id} hashes to {project.state_hash}, its head row says {claimed}")
     return project
 
 
-def _concerns(note: bytes, project_id: str | None, signer: str | None) -> bool:
-    refused = _decoded("refusal", note, _Noted)
+def _refusal_matches(note: bytes, project_id: str | None, signer: str | None) -> bool:
+    refused = _decode_json("refusal", note, _RefusalFields)
     return project_id in (None, refused.project) and signer in (None, refused.signer)
 
 
-def _decoded(what: str, data: bytes, kind: type[T]) -> T:
+def _decode_json(what: str, data: bytes, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(data, type=kind)
     except UNDECODABLE as error:
         raise Corrupt(f"{what} does not decode: {error}") from None
 
 
-def _put(batch: Batch, family: Family, key: bytes, value: bytes) -> None:
+def _put_with_checksum(batch: KeyValueBatch, family: Family, key: bytes, value: bytes) -> None:
     batch.put(family, key, _checksum(key, value) + value)
 
 
-def opened(family: Family, key: bytes, row: bytes) -> bytes:
-    """A row without its checksum.
+def unwrap_row(family: Family, key: bytes, row: bytes) -> bytes:
+    """Verify a row's checksum, and return the row's data without it.
 
     Raises:
         Corrupt: the checksum does not match the content; the text names both checksums.

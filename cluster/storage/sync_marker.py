@@ -1,4 +1,4 @@
-"""The witness: a plain file beside the store that records how far the store has synced.
+"""Keeps the witness, a plain file beside the store that records how far the store has synced.
 
 RocksDB's recovery keeps all records up to the first bad one and does not report the rest. So a flipped bit in the
 middle of the write-ahead log looks like a shorter log with an older vote, and the node would forget its promises: the
@@ -29,8 +29,8 @@ _SECTOR = 512
 
 
 @dataclass(frozen=True, slots=True)
-class Mark:
-    """The last batch of a store that synced a promise: its number, and the store's incarnation."""
+class SyncMark:
+    """The content of the witness: the store's incarnation, and the number of its last batch that synced a promise."""
 
     incarnation: bytes
     """16 random bytes, drawn when the store was created."""
@@ -38,14 +38,17 @@ class Mark:
 
 
 class FileWitness:
-    """The real witness. Call `create` once together with the store, and `open` at every start."""
+    """The witness as a file on disk. Call `create` once together with the store, and `open` at every start."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
 
     @classmethod
     def create(cls, path: Path) -> FileWitness:
-        """Create an empty witness. Raises FileExistsError: a witness without its store means that the store is lost."""
+        """Create an empty witness file.
+
+        Raise FileExistsError if there is one, because a witness without its store means that the store is lost.
+        """
         witness = cls(os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600))
         os.ftruncate(witness._descriptor, 2 * _SECTOR)
         witness.sync()
@@ -54,26 +57,26 @@ class FileWitness:
 
     @classmethod
     def open(cls, path: Path) -> FileWitness:
-        """Open the witness of an existing store. Raises FileNotFoundError."""
+        """Open the witness of an existing store. Raise FileNotFoundError if it is missing."""
         try:
             return cls(os.open(path, os.O_RDWR))
         except FileNotFoundError:
             raise
         except OSError as error:
-            kv.refuse_open(path, error)
+            kv.exit_on_open_error(path, error)
 
-    def read(self) -> Mark | None:
-        """The newest readable mark; None if no slot was written or none is readable."""
+    def read(self) -> SyncMark | None:
+        """Return the newest readable mark, or None if no slot was written or none is readable."""
         try:
             slots = [os.pread(self._descriptor, _SLOT.size, slot * _SECTOR) for slot in (0, 1)]
         except OSError as error:
             exits.fatal(ExitCode.DISK, "witness read failed", error=str(error))
-        marks = [mark for mark in map(_decode, slots) if mark is not None]
+        marks = [mark for mark in map(_decode_slot, slots) if mark is not None]
         return max(marks, key=lambda mark: mark.sequence, default=None)
 
-    def write(self, mark: Mark) -> None:
+    def write(self, mark: SyncMark) -> None:
         try:
-            os.pwrite(self._descriptor, _encode(mark), (mark.sequence % 2) * _SECTOR)
+            os.pwrite(self._descriptor, _encode_slot(mark), (mark.sequence % 2) * _SECTOR)
         except OSError as error:
             exits.fatal(ExitCode.DISK, "witness write failed", error=str(error))
 
@@ -86,15 +89,15 @@ class FileWitness:
 
 
 class MemoryWitness:
-    """The in-memory version for tests and the simulator. It loses nothing in a crash, which is the strictest case."""
+    """An in-memory witness for tests and the simulator. It loses nothing in a crash, which is the strictest case."""
 
     def __init__(self) -> None:
-        self._mark: Mark | None = None
+        self._mark: SyncMark | None = None
 
-    def read(self) -> Mark | None:
+    def read(self) -> SyncMark | None:
         return self._mark
 
-    def write(self, mark: Mark) -> None:
+    def write(self, mark: SyncMark) -> None:
         self._mark = mark
 
     def sync(self) -> None:
@@ -105,16 +108,16 @@ class MemoryWitness:
 
 
 Witness = FileWitness | MemoryWitness
-"""Stores the last ``Mark``."""
+"""Stores the last ``SyncMark``."""
 
 
-def _encode(mark: Mark) -> bytes:
+def _encode_slot(mark: SyncMark) -> bytes:
     body = _SLOT.pack(mark.incarnation, mark.sequence, 0)[:-4]
     return body + zlib.crc32(body).to_bytes(4)
 
 
-def _decode(raw: bytes) -> Mark | None:
+def _decode_slot(raw: bytes) -> SyncMark | None:
     if len(raw) != _SLOT.size:
         return None
     incarnation, sequence, crc = _SLOT.unpack(raw)
-    return Mark(incarnation, sequence) if crc == zlib.crc32(raw[:-4]) and sequence > 0 else None
+    return SyncMark(incarnation, sequence) if crc == zlib.crc32(raw[:-4]) and sequence > 0 else None

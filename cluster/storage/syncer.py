@@ -31,7 +31,7 @@ Write = Callable[[], None]
 
 
 class BlockingSyncer:
-    """Writes at once, in the caller's thread."""
+    """Runs each write at once in the caller's thread, for tools and tests that have no event loop."""
 
     def begin(self, write: Write, finished: Callable[[], None]) -> bool:
         write()
@@ -45,7 +45,10 @@ class BlockingSyncer:
 
 
 class ThreadSyncer:
-    """The real syncer. `close` it before the store."""
+    """Runs synced writes in a writer thread, and ends the process if one hangs.
+
+    Call `close` before closing the store.
+    """
 
     def __init__(self) -> None:
         # These locks are only signals: one side releases them, the other takes them. They guard nothing.
@@ -54,37 +57,37 @@ class ThreadSyncer:
             signal.acquire()
         self._clock = SystemClock()
         self.on_synced: Callable[[float], None] = lambda seconds: None
-        """Called in the writer thread with the time of each write."""
+        """This is called in the writer thread with the seconds that each write took."""
         self._write: Write | None = None
         self._error: BaseException | None = None
         self._wake: Callable[[], object] = lambda: None
-        self._threads = [threading.Thread(target=run, daemon=True) for run in (self._run, self._watch)]
+        self._threads = [threading.Thread(target=run, daemon=True) for run in (self._run_writes, self._watch_for_hangs)]
         for thread in self._threads:
             thread.start()
 
     def begin(self, write: Write, finished: Callable[[], None]) -> bool:
-        """Run `write`, which returns when its data is on stable storage. True if it has returned already.
+        """Start `write`, which must return once its data is on stable storage. Return True if it is done already.
 
         Otherwise it goes on, and `finished` is called on the event loop at least once after it is done; then call
         `is_done`. Do not begin another write before that returns True. An exception in `write` is raised here or by
         `is_done`.
         """
         loop = asyncio.get_running_loop()
-        self._write, self._wake = write, lambda: _tell(loop, finished)
+        self._write, self._wake = write, lambda: _notify_loop(loop, finished)
         self._work.release()
         return False
 
     def is_done(self) -> bool:
-        """Whether no write is under way."""
+        """Return whether no write is under way."""
         if self._write is not None and self._done.acquire(blocking=False):
-            self._settle()
+            self._finish_write()
         return self._write is None
 
     def wait(self) -> None:
-        """Block until no write is under way. For callers that cannot continue without it."""
+        """Block until no write is under way. This is for callers that cannot continue without the write."""
         if self._write is not None:
             self._done.acquire()
-            self._settle()
+            self._finish_write()
 
     def close(self) -> None:
         """Wait for the write under way, and end the threads."""
@@ -94,13 +97,13 @@ class ThreadSyncer:
         for thread in self._threads:
             thread.join()
 
-    def _settle(self) -> None:
+    def _finish_write(self) -> None:
         self._write = None
         error, self._error = self._error, None
         if error is not None:
             raise error
 
-    def _run(self) -> None:
+    def _run_writes(self) -> None:
         while True:
             self._work.acquire()
             write = self._write
@@ -115,8 +118,8 @@ class ThreadSyncer:
             self._done.release()
             self._wake()
 
-    def _watch(self) -> None:
-        """Count the seconds that one write takes.
+    def _watch_for_hangs(self) -> None:
+        """Count the seconds that each write takes, and end the process if one takes too long.
 
         They are counted, not read from a clock: if the process itself was stopped for a minute, the disk did not hang.
         """
@@ -127,11 +130,11 @@ class ThreadSyncer:
             seconds = seconds + 1 if write is not None and write is watched else 0
             watched = write
             if seconds >= HANG_SECONDS:
-                _hung()
+                _exit_on_hung_sync()
 
 
 class MemorySyncer:
-    """The version on virtual time. The store simulates a failing disk: its `write` stops the node.
+    """Simulates synced writes on virtual time. A failing disk is simulated by the store, whose `write` stops the node.
 
     A fast sync returns at once, so that simulated runs cover both answers of `begin`.
 
@@ -152,11 +155,11 @@ class MemorySyncer:
             return True
         self._write, self._finished, self._hangs = write, finished, seconds > HANG_SECONDS
 
-        def end() -> None:
+        def finish_if_current() -> None:
             if self._write is write:
                 self.wait()
 
-        self._clock.call_later(min(seconds, HANG_SECONDS), end)
+        self._clock.call_later(min(seconds, HANG_SECONDS), finish_if_current)
         return False
 
     def is_done(self) -> bool:
@@ -166,7 +169,7 @@ class MemorySyncer:
         if self._write is None:
             return
         if self._hangs:
-            _hung()
+            _exit_on_hung_sync()
         write, self._write = self._write, None
         write()
         self._clock.call_later(0, self._finished)  # the real syncer signals also for a write that was waited for
@@ -182,11 +185,11 @@ Syncer = ThreadSyncer | MemorySyncer | BlockingSyncer
 """Runs one write at a time."""
 
 
-def _tell(loop: asyncio.AbstractEventLoop, finished: Callable[[], None]) -> None:
+def _notify_loop(loop: asyncio.AbstractEventLoop, finished: Callable[[], None]) -> None:
     with suppress(RuntimeError):  # the loop is closed, and no caller waits any more
         loop.call_soon_threadsafe(finished)
 
 
-def _hung() -> None:
+def _exit_on_hung_sync() -> None:
     runbook = "docs/troubleshooting.md#a-disk-is-slow-or-full"
     exits.fatal(ExitCode.DISK, "a sync did not finish", seconds=HANG_SECONDS, next=runbook)

@@ -52,7 +52,7 @@ class FileLedger:
     def append(self, line: bytes) -> None:
         """Add a line."""
         try:
-            append_file.append(self._path, line + b"\n")
+            append_file.append_lines(self._path, line + b"\n")
         except OSError as error:
             exits.fatal(ExitCode.DISK, "write failed", path=str(self._path), error=str(error))
 

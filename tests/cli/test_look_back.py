@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 from click.testing import Result
 
-from cluster.integrity.earlier_state import Step
+from cluster.integrity.earlier_state import ReplayedStep
 from cluster.node.look_back import LATEST, PastState
-from cluster.storage.history import Mark
+from cluster.storage.history import LogMark
 from cluster.storage.kv import RocksKeyValue
 from swoosh.outcome import Change
 from tests.cli.conftest import Operator
@@ -26,17 +26,17 @@ class Remembers:
     """Two steps: the second takes one of the two changes of the first back."""
 
     def __init__(self) -> None:
-        self.asked: list[Mark] = []
+        self.asked: list[LogMark] = []
 
     async def read_past_state(
-        self, project: str, upto: Mark, deadline: float, *, since: Mark, steps_max: int
+        self, project: str, upto: LogMark, deadline: float, *, since: LogMark, steps_max: int
     ) -> PastState:
         self.asked += [since, upto]
         first = (Change("Pause.Phase", "RUNNING", "PAUSED"), Change("Pause.Reason", "", "[b]r[/b]"))
         second = (Change("Pause.Phase", "PAUSED", "RUNNING"),)
         told = [("CONTROL_PAUSED", "operator", first), ("CONTROL_RESUMED", "admin", second)]
         steps = [
-            Step(number, number, name, KEYS[who].principal, "", "2026-01-01T00:00:00.000+00:00#0", changes)
+            ReplayedStep(number, number, name, KEYS[who].principal, "", "2026-01-01T00:00:00.000+00:00#0", changes)
             for number, (name, who, changes) in enumerate(told, 1)
         ]
         return PastState(upto.index, None, steps)
@@ -53,11 +53,11 @@ async def test_diff_shows_what_differs_in_the_end_and_who_changed_it(operator: O
 
 async def test_the_time_in_the_log_names_the_state_after_that_step(operator: Operator) -> None:
     class Asked:
-        async def read_past_state(self, project: str, upto: Mark, deadline: float) -> PastState:
+        async def read_past_state(self, project: str, upto: LogMark, deadline: float) -> PastState:
             places.append(upto)
             return PastState(upto.index, operator.desk.machine.project(project), [])
 
-    places: list[Mark] = []
+    places: list[LogMark] = []
     operator.desk.look_back = Asked()
     create = ("propose", "PROJECT_CREATED", "--project", "apollo", "--inputs", '{"brief": "b"}')
     assert (await operator.run(*create, "--key", str(operator.key))).exit_code == 0
@@ -65,12 +65,12 @@ async def test_the_time_in_the_log_names_the_state_after_that_step(operator: Ope
     _, index, time, *_ = (await operator.run("log", "--project", "apollo")).stdout.split()
     done = await operator.run("state", "--project", "apollo", "--at", time)
     assert done.exit_code == 0, done.output
-    assert places == [Mark(int(index), record["timestamp"])]
+    assert places == [LogMark(int(index), record["timestamp"])]
 
     day, _, hour = time[:19].partition("T")
     for text, mark in (
-        (record["hlc"], Mark(int(index), LATEST)),
-        (f"{day} {hour} UTC", Mark(int(index), record["timestamp"] // 1_000_000 * 1_000_000)),
+        (record["hlc"], LogMark(int(index), LATEST)),
+        (f"{day} {hour} UTC", LogMark(int(index), record["timestamp"] // 1_000_000 * 1_000_000)),
     ):
         assert (await operator.run("state", "--project", "apollo", "--at", text)).exit_code == 0
         assert places.pop() == mark

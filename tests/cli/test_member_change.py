@@ -32,7 +32,7 @@ def test_a_new_node_shares_the_secrets_of_a_member_but_no_key(files):
     files.make_node("new", HTTP, key, like="node-1", members=MEMBERS)
     made = config.load(files.config_of("new"), {})
     assert (made.read_tokens, made.members, made.file.http.listen) == (("reader",), MEMBERS, ":8080")
-    assert store_files.examine(made).rejoining and files.principal_of("new", HTTP) == key.principal
+    assert store_files.diagnose_store(made).rejoining and files.principal_of("new", HTTP) == key.principal
     assert files.shared_secrets("new") == ["http.read_tokens"]
     assert secret_files.Vault(files.path / "offline.key").open(made.key_path) == key.pem()
     with pytest.raises(secret_files.SecretError):

@@ -73,7 +73,7 @@ def test_a_store_that_cannot_be_read_for_another_reason_than_damage_is_replaced_
     def fail(*_: Any) -> Any:
         exits.fatal(ExitCode.DISK, "store read failed")
 
-    monkeypatch.setattr(verify, "examine", fail)
+    monkeypatch.setattr(verify, "verify_store", fail)
     before = sorted(member.iterdir())
     done = swoosh("serve", "--config", member / "swoosh.toml", "--rejoin")
     assert done.exit_code == 1 and "was not read to its end: store read failed" in done.stderr

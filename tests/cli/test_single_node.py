@@ -48,7 +48,7 @@ def test_later_starts_use_the_files_of_the_first_one(place: Place) -> None:
     assert first.genesis().nodes == ("node-1",) and not first.genesis().insecure
     assert first.http == ("", 8080), "on every address, as Go has it"
     assert first.snapshots_path == place.snapshots
-    assert store_files.examine(first).fault is None
+    assert store_files.diagnose_store(first).exit_code is None
     assert (place.data / HOME / "keys" / "proposer.pem").exists()
     place.says(SWOOSH_LISTEN_ADDR="127.0.0.1:9000")
     again = place.start()
@@ -93,15 +93,15 @@ def test_an_interrupted_first_start_is_repeated(place: Place) -> None:
     (place.data / MAKING / "keys").mkdir(parents=True)
     (place.data / MAKING / "keys" / "admin.pem").write_text("half")
     made = place.start()
-    assert store_files.examine(made).fault is None
+    assert store_files.diagnose_store(made).exit_code is None
     assert not (place.data / MAKING).exists()
 
 
 def test_a_lost_store_is_not_created_again(place: Place) -> None:
     made = place.start()
     shutil.rmtree(made.store_path)
-    found = store_files.examine(place.start())
-    assert found.fault is ExitCode.DAMAGED
+    found = store_files.diagnose_store(place.start())
+    assert found.exit_code is ExitCode.DAMAGED
     assert not made.store_path.exists()
 
 

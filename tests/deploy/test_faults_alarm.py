@@ -110,7 +110,7 @@ def append(leader: NodeHost, entries: int) -> None:
     data = log_entry.encode(LogEntry(leader.node.chart.hash, leader.name, leader.raft.term, stamp_us, ()))
     for _ in range(entries):
         leader.run(lambda: leader.raft._core.append(data, lambda result, reason: None))
-    leader.raft.kick()
+    leader.raft.request_tick()
 
 
 @pytest.mark.extended

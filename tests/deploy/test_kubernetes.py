@@ -127,7 +127,7 @@ def test_only_the_lost_node_gets_a_new_store_and_only_once(folder: Path, objects
         if said[3:]:
             found = config.load(home / "swoosh.toml", {})
             serve.replace_store(found, found.genesis(), config.packaged_chart(), confirmed=False)
-            assert store_files.examine(found).rejoining
+            assert store_files.diagnose_store(found).rejoining
         return bool(said[3:])
 
     assert [replaces(number) for number in (1, 2, 1, 2)] == [False, True, False, False]

@@ -37,8 +37,8 @@ from cluster.security.node_key import NodeKey
 from cluster.shhh.policy import BUILT_IN, Policy
 from cluster.shhh.scanner import Scanner
 from cluster.storage.kv import MemoryKeyValue
-from cluster.storage.oldest_records import oldest
-from cluster.storage.snapshot_install import File
+from cluster.storage.oldest_records import iterate_oldest_steps
+from cluster.storage.snapshot_install import SnapshotFile
 from cluster.storage.store import Store
 from swoosh import entry as log_entry
 from swoosh import genesis, hlc, principal, proposal, signing
@@ -138,11 +138,11 @@ class Desk:
         self.on_applied: list[Callable[[Applied], None]] = []
         self.on_leader: list[Callable[[], None]] = []
         self.snapshots = FakeSnapshots()
-        self.checkpoints = SimpleNamespace(halted=None, document=lambda: {"checkpoint": None, "halted": None})
+        self.checkpoints = SimpleNamespace(halted=None, build_status=lambda: {"checkpoint": None, "halted": None})
         self.scrubber = SimpleNamespace(
             passes=0,
             steps=0,
-            document=lambda: dict(passes=0, steps=0, steps_last_pass=0, reading="", age_s=None, period_s=86_400.0),
+            build_status=lambda: dict(passes=0, steps=0, steps_last_pass=0, reading="", age_s=None, period_s=86_400.0),
         )
         self.donor: Any = SimpleNamespace(loan=None, backed_up_at=self.clock.monotonic())
         self.cleanup = SimpleNamespace(progress=CleanupProgress())
@@ -168,7 +168,7 @@ class Desk:
 
     @property
     def refusals(self) -> RefusalLog:
-        return RefusalLog(self.store.reject, self.clock, lambda: True)
+        return RefusalLog(self.store.record_refusal, self.clock, lambda: True)
 
     def staleness_s(self) -> float:
         return self.stale_s
@@ -219,7 +219,7 @@ class Desk:
         changes = any(not isinstance(o, Refused) and not getattr(o, "duplicate", False) for o in outcomes)
         for outcome, signer in zip(outcomes, signers_of(item), strict=True):
             if isinstance(outcome, Refused):
-                self.store.reject(outcome, stamp, signer)
+                self.store.record_refusal(outcome, stamp, signer)
         if dry_run or not changes:
             return layer.explained(outcomes) if dry_run else outcomes
         applied = self.machine.apply(index, 1, log_entry.encode(LogEntry(CHART.hash, "n1", 1, stamp, (item,))))
@@ -291,7 +291,7 @@ class Desk:
     def removes(self, project: str, count: int) -> None:
         """Remove a project's oldest records. The step says that they are old enough, so no time has to pass."""
         self.does(project, "RETENTION_SET", {"period_ms": 1_000, "allow_short": True}, "admin")
-        *_, (_, last) = islice(oldest(self.store, project), count)
+        *_, (_, last) = islice(iterate_oldest_steps(self.store, project), count)
         self.does(project, "RECORDS_REMOVED", asdict(last) | {"stamp_ms": last.stamp_ms - 1_000}, "node")
 
     def states(self, kind: str, subject: str, body: dict[str, Any]) -> None:
@@ -351,10 +351,10 @@ class FakeSnapshots:
     def __init__(self) -> None:
         self.asked = 0
 
-    def order(self) -> None:
+    def force(self) -> None:
         self.asked += 1
 
-    def kept(self) -> list[Manifest]:
+    def manifests(self) -> list[Manifest]:
         return [Manifest(7, 1, str(hlc.HLC(1, 0)), 2, "sha256-" + "a" * 64, CHART.hash)]
 
 
@@ -364,10 +364,10 @@ class FakeShelf:
     content = bytes(range(97)) * 20
 
     def manifests(self) -> list[Manifest]:
-        return FakeSnapshots().kept()
+        return FakeSnapshots().manifests()
 
-    async def files(self, index: int) -> tuple[File, ...]:
-        return (File("000001.sst", len(self.content), digest_file([self.content])),)
+    async def files(self, index: int) -> tuple[SnapshotFile, ...]:
+        return (SnapshotFile("000001.sst", len(self.content), digest_file([self.content])),)
 
     async def read(self, index: int, name: str, offset: int, size: int) -> bytes:
         return self.content[offset : offset + min(size, 300)]
@@ -380,7 +380,7 @@ class FakeRaft:
         self._desk = desk
         self.role, self.term = Role.LEADER, 1
         self.leader: str | None = "n1"
-        self.clock_ok, self.clock_trouble, self.log_ahead_us = True, None, 0
+        self.clock_ok, self.clock_problem, self.log_ahead_us = True, None, 0
         self.suspended: str | None = None
         self.stalled_s: float | None = None
         self.down: set[str] = set()
@@ -405,7 +405,7 @@ class FakeRaft:
         up = {peer: peer not in self.down for peer in ("n2", "n3")}
         return [PeerStatus(peer, up[peer], self.applied_index, 0, 5, up[peer], False, "5c" * 16) for peer in up]
 
-    def quorum_heard(self) -> bool:
+    def has_quorum_contact(self) -> bool:
         return len(self.down) < 2
 
     async def transfer_leadership(self, to: str | None) -> bool:

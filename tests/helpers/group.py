@@ -27,7 +27,7 @@ from cluster.node.parts import DEFAULT_INTERVALS, NodeDependencies, NodeInterval
 from cluster.providers.provider import Provider
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.raft import install
-from cluster.raft.retention import KEEP, Keep
+from cluster.raft.retention import DEFAULT_LOG_LIMITS, LogLimits
 from cluster.runtime import exits
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security.node_key import NodeKey
@@ -73,7 +73,7 @@ class NodeHost(OurHost):
         StateStore.create(self.kv, genesis.initial_rows(self.beginning, self.cluster.people.chart), ORIGIN, document)
 
     def examine(self, store: KeyValue, manifest: Manifest) -> str | None:
-        report = verify.examine_state(store, self.chart or self.cluster.people.chart, manifest)
+        report = verify.verify_checkpoint(store, self.chart or self.cluster.people.chart, manifest)
         return str(report.findings) if report.findings else None
 
 
@@ -85,7 +85,7 @@ class NodeProcess(RaftProcess):
     def build(self) -> None:
         host, cluster = self.host, self.host.cluster
         people = cluster.people
-        install.finish(host.place, host.witness, cluster_id=host.cluster_id, node=self.name)
+        install.finish_install(host.place, host.witness, cluster_id=host.cluster_id, node=self.name)
         config = node_config(
             self.name,
             host.cluster_id,
@@ -164,7 +164,7 @@ class Group(Hosts[NodeHost]):
         nodes: int = 3,
         pace: NodeIntervals = DEFAULT_INTERVALS,
         scrub_period: float = 86_400.0,
-        keep: Keep = KEEP,
+        keep: LogLimits = DEFAULT_LOG_LIMITS,
         bytes_per_second: int = install.BYTES_PER_SECOND,
         projects_per_signer: int = 0,
         providers: Callable[[NodeHost, OutboundRules, StateStore], Iterable[Provider]] = lambda host, rules, store: (),

@@ -15,7 +15,7 @@ from typing import Self
 from cluster.network.peer_port import PeerPort, ProtocolFactory
 from cluster.raft import wire
 from cluster.raft.transport import PeerTransport
-from cluster.raft.wire import Hello, Message
+from cluster.raft.wire import Hello, RaftMessage
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security import certificates, tls
@@ -70,7 +70,7 @@ class Notes:
         self.seen: list[tuple[object, ...]] = []
         self.refuse: str | None = None
         self.swallow = False
-        self.on_each: Callable[[Message], None] = lambda message: None
+        self.on_each: Callable[[RaftMessage], None] = lambda message: None
         self._changed = asyncio.Event()
 
     def _note(self, *what: object) -> None:
@@ -91,18 +91,18 @@ class Notes:
     def on_disconnected(self, peer_id: str) -> None:
         self._note("disconnected", peer_id)
 
-    def on_message(self, peer_id: str, message: Message) -> None:
+    def on_message(self, peer_id: str, message: RaftMessage) -> None:
         self.on_each(message)
         self._note("message", peer_id, message)
 
     def after_messages(self) -> None:
         self._note("read")
 
-    def out(self, peer_id: str, message: Message) -> Message | None:
+    def filter_outbound(self, peer_id: str, message: RaftMessage) -> RaftMessage | None:
         return None if self.swallow else message | {"t": 9} if message["type"] == "stale_term" else message
 
     @property
-    def messages(self) -> list[Message]:
+    def messages(self) -> list[RaftMessage]:
         return [note[2] for note in self.seen if note[0] == "message"]  # type: ignore[misc]
 
     async def until(self, condition: Callable[[], bool]) -> None:

@@ -28,13 +28,13 @@ from chaos.simulation.process import (
     stop_current,
 )
 from chaos.simulation.virtual_time import NodeClock, VirtualLoop
-from cluster.raft.driver import Fate, Identity, Raft, Role, Timing
-from cluster.raft.elections import Permission
+from cluster.raft.driver import ClusterIdentity, CommitResult, Raft, Role, Timing
+from cluster.raft.elections import CampaignPermission
 from cluster.raft.journal import Journal, decode_meta
 from cluster.raft.replica import Replica
 from cluster.runtime import exits
 from cluster.runtime.randomness import SeededEntropy
-from cluster.storage.kv import Batch, Family
+from cluster.storage.kv import Family, KeyValueBatch
 
 logging.getLogger("pysyncobj").setLevel(logging.CRITICAL + 1)
 
@@ -44,7 +44,7 @@ APPLIED = b"applied"
 REJOINED = b"rejoined "
 """Begins a body that names a node and the store that is accepted for it from here on."""
 STAMP = struct.Struct(">Q")
-IDENTITY = Identity("c", "g", 1, "m", "chart", "1")
+IDENTITY = ClusterIdentity("c", "g", 1, "m", "chart", "1")
 CALM = Timing(election_min=500.0, election_max=600.0)
 """No election happens unless a test asks for one."""
 NEVER_SECONDS = 1e6
@@ -72,7 +72,7 @@ class Recorder:
 
     def __init__(self, host: OurHost) -> None:
         self.host, self.kv, self.clock = host, host.kv, host.clock
-        self.queue: deque[tuple[bytes, Callable[[Fate, object], None]]] = deque()
+        self.queue: deque[tuple[bytes, Callable[[CommitResult, object], None]]] = deque()
         self.roles: list[tuple[Role, int, str | None]] = []
         raw = self.kv.get(Family.META, APPLIED)
         self.applied = int.from_bytes(raw) if raw else 0
@@ -80,7 +80,7 @@ class Recorder:
     def has_pending(self) -> bool:
         return bool(self.queue)
 
-    def next_entry(self, term: int, stamp: int) -> tuple[bytes, Callable[[Fate, object], None]] | None:
+    def next_entry(self, term: int, stamp: int) -> tuple[bytes, Callable[[CommitResult, object], None]] | None:
         if not self.queue:
             return None
         body, done = self.queue.popleft()
@@ -92,7 +92,7 @@ class Recorder:
             self.host.apply_attempts += 1
             self.host.poison(body)
         assert index == self.applied + 1, f"{index} after {self.applied}"
-        batch = Batch()
+        batch = KeyValueBatch()
         if payload is not None:
             batch.put(Family.HEAD, index.to_bytes(8), payload)
         batch.put(Family.META, APPLIED, index.to_bytes(8))
@@ -101,7 +101,7 @@ class Recorder:
         self.host.cluster.note_applied(self.host.name, index, payload)
         if body.startswith(REJOINED):
             node, incarnation = body.decode().split()[1:]
-            self.host.raft.accept({node: incarnation})
+            self.host.raft.set_accepted_stores({node: incarnation})
         return index
 
     def stamp_of(self, payload: bytes) -> int:
@@ -231,7 +231,7 @@ class OurHost(simulated.Host[Process]):
         """Called with every message that leaves: what it promises must be on the disk of this machine."""
         disk = self.kv.durable
         if message["type"] == "next_node_idx" and message["success"]:
-            on_disk = int.from_bytes(disk.last(Family.LOG) or b"\1")
+            on_disk = int.from_bytes(disk.last_key(Family.LOG) or b"\1")
             assert message["next_node_idx"] - 1 <= on_disk, "an acknowledgement left before its entry was durable"
         if message["type"] in ("request_vote", "response_vote"):
             meta = decode_meta(disk.get(Family.META, b"raft"))
@@ -259,20 +259,20 @@ class OurHost(simulated.Host[Process]):
     def propose(self, body: bytes, *, at_once: bool = False) -> None:
         """Queue a proposal; `at_once` appends it past the driver's own reasons to wait."""
 
-        def done(fate: Fate, result: object) -> None:
+        def done(fate: CommitResult, result: object) -> None:
             self.cluster.fates[body] = fate
 
         if at_once:
             stamped = STAMP.pack(self.clock.wall_us()) + body
-            self.run(lambda: self.raft._core.append(stamped, self.raft._report_to(done)))
+            self.run(lambda: self.raft._core.append(stamped, self.raft._register_proposal(done)))
         else:
             self.machine.queue.append((body, done))
-        self.raft.kick()
+        self.raft.request_tick()
 
     def campaign(self) -> None:
-        self.raft._guard.elections.permission = Permission.MAJORITY
+        self.raft._guard.elections.permission = CampaignPermission.MAJORITY
         self.raft._core.set_election_deadline(0.0)
-        self.raft.kick()
+        self.raft.request_tick()
 
     def state(self) -> list[bytes]:
         """The bodies that are applied."""
@@ -311,7 +311,7 @@ class Hosts(Observer, Generic[H]):
         self.names = [f"n{number}" for number in range(nodes)]
         self.network = Network(self.names, self.loop, self.chance, latency, idle_seconds=NEVER_SECONDS)
         self.network.on_delivery = self._on_delivery
-        self.fates: dict[bytes, Fate] = {}
+        self.fates: dict[bytes, CommitResult] = {}
         self.applied: dict[int, tuple[bytes | None, str]] = {}
         self.divergences: list[str] = []
         self.messages = 0
@@ -481,7 +481,7 @@ class Hosts(Observer, Generic[H]):
             self.divergences.append(f"index {index}: {by} applied {known!r}, {name} applied {payload!r}")
 
     def acknowledged(self) -> set[bytes]:
-        return {body for body, fate in self.fates.items() if fate is Fate.COMMITTED}
+        return {body for body, fate in self.fates.items() if fate is CommitResult.COMMITTED}
 
     def lost(self) -> set[bytes]:
         """Acknowledged proposals that the leader does not hold."""

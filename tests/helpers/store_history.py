@@ -15,10 +15,10 @@ import msgspec
 from chaos.workload.solo import Solo, next_chart, the_chart
 from chaos.workload.steer import drive
 from cluster.raft.journal import Journal
-from cluster.raft.store_identities import Known, Members
+from cluster.raft.store_identities import KnownStore, PeerStores
 from cluster.storage import layout
-from cluster.storage.kv import Batch, Delete, DeleteRange, Family, KeyValue, Put
-from cluster.storage.store import ORIGIN, Store, _put, opened
+from cluster.storage.kv import Delete, DeleteRange, Family, KeyValue, KeyValueBatch, Put
+from cluster.storage.store import ORIGIN, Store, _put_with_checksum, unwrap_row
 from cluster.storage.sync_marker import MemoryWitness, Witness
 from swoosh import canonical, genesis
 from swoosh.chart import Chart
@@ -117,7 +117,7 @@ def write_log(
     witness = witness or MemoryWitness()
     Journal.create(kv, witness, cluster_id=history().cluster_id, node=node, incarnation=node.encode().rjust(16))
     journal = Journal.open(kv, witness, cluster_id=history().cluster_id, node=node)
-    journal.keep(layout.MEMBERS, Members(("n2", "n3"), {"n2": Known("02" * 16, 7)}).encode)
+    journal.register_document(layout.MEMBERS, PeerStores(("n2", "n3"), {"n2": KnownStore("02" * 16, 7)}).encode)
     log(journal, entries)
 
 
@@ -137,15 +137,15 @@ def dump(kv: KeyValue) -> dict[tuple[Family, bytes], bytes]:
 
 def overwrite(kv: KeyValue, *operations: Put | Delete | DeleteRange) -> None:
     """Change rows directly, without the store."""
-    batch = Batch()
+    batch = KeyValueBatch()
     batch.operations = list(operations)
     kv.write(batch, sync=True)
 
 
 def plant(kv: KeyValue, family: Family, key: bytes, value: bytes) -> None:
     """Put a row in place with the checksum it needs."""
-    batch = Batch()
-    _put(batch, family, key, value)
+    batch = KeyValueBatch()
+    _put_with_checksum(batch, family, key, value)
     kv.write(batch, sync=True)
 
 
@@ -153,8 +153,8 @@ def forge(kv: KeyValue, family: Family, key: bytes, **changed: object) -> None:
     """Change fields of a row."""
     row = kv.get(family, key)
     assert row is not None
-    plant(kv, family, key, canonical.encode(msgspec.json.decode(opened(family, key, row)) | changed))
+    plant(kv, family, key, canonical.encode(msgspec.json.decode(unwrap_row(family, key, row)) | changed))
 
 
 def forge_record(kv: KeyValue, seq: int, **changed: object) -> None:
-    forge(kv, Family.WAL, layout.record("apollo", seq), **changed)
+    forge(kv, Family.WAL, layout.record_key("apollo", seq), **changed)

@@ -6,7 +6,7 @@ from msgspec.structs import asdict
 
 from chaos.workload.solo import Solo, the_chart
 from cluster.storage.kv import MemoryKeyValue
-from cluster.storage.oldest_records import oldest
+from cluster.storage.oldest_records import iterate_oldest_steps
 from cluster.storage.store import ORIGIN, Store
 from swoosh import genesis
 from swoosh.machine import Machine
@@ -43,7 +43,7 @@ class StoredSolo(Solo):
 
     def removal(self, count):
         """The inputs of the step that removes the oldest records."""
-        *_, (_, ends) = islice(oldest(self.store, self.project), count)
+        *_, (_, ends) = islice(iterate_oldest_steps(self.store, self.project), count)
         return asdict(ends)
 
     def remove(self, count):

@@ -1,9 +1,9 @@
 """Provides stand-ins for tests of reads: a clock that counts pauses, and a store of earlier states."""
 
-from cluster.integrity.earlier_state import NotKept
+from cluster.integrity.earlier_state import StateNotKept
 from cluster.node.look_back import PastState
 from cluster.runtime.clock import SystemClock
-from cluster.storage.history import Mark
+from cluster.storage.history import LogMark
 from swoosh.state import Project
 
 
@@ -21,11 +21,11 @@ class Remembers:
     """Has the state of one project at entry 2, and nothing older than entry 1."""
 
     def __init__(self, project: Project | None) -> None:
-        self.project, self.asked = project, list[Mark]()
+        self.project, self.asked = project, list[LogMark]()
 
     def oldest_index(self, project: str) -> int:
         return 1
 
-    async def read_past_state(self, project: str, upto: Mark, deadline: float) -> PastState | NotKept:
+    async def read_past_state(self, project: str, upto: LogMark, deadline: float) -> PastState | StateNotKept:
         self.asked.append(upto)
-        return NotKept("it is older than what is kept") if upto.index < 1 else PastState(2, self.project, [])
+        return StateNotKept("it is older than what is kept") if upto.index < 1 else PastState(2, self.project, [])

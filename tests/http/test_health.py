@@ -8,7 +8,7 @@ from cluster.network.circuit_breaker import FAILURES
 from cluster.node.disk_space import DiskSpace
 from cluster.raft.driver import Role
 from cluster.runtime.clock import ManualClock
-from cluster.storage.disk_usage import DiskUsage, Part
+from cluster.storage.disk_usage import DiskCategory, DiskUsage
 from tests.helpers.desk import Desk
 from tests.http.conftest import Caller
 
@@ -159,7 +159,7 @@ async def test_health_and_metrics_show_what_takes_the_disk(desk: Desk, ask: Call
 
     clock = ManualClock()
     space = desk.disk_space = DiskSpace(clock, min_free_bytes=0)
-    space.usage = DiskUsage({Part.RECORDS: 700, Part.LOG: 30}, live_bytes=500)
+    space.usage = DiskUsage({DiskCategory.RECORDS: 700, DiskCategory.LOG: 30}, live_bytes=500)
     for free in range(7_200, 5_999, -60):
         clock.advance(60)
         space.add_sample(free)

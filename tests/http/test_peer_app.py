@@ -16,7 +16,7 @@ from cluster.network.peer_calls import PeerCall
 from cluster.node.forwarder import SUBMIT, VOTES
 from cluster.raft.install import NEWEST, OFFER, PIECE
 from cluster.runtime.clock import ManualClock
-from cluster.storage.snapshot_server import Donor
+from cluster.storage.snapshot_server import SnapshotDonor
 from tests.helpers.desk import Desk, FakeShelf
 from tests.helpers.peer_members import Papers
 from tests.helpers.peers import reached
@@ -73,7 +73,7 @@ async def test_a_stopping_member_closes_each_connection_with_its_answer(desk: De
 
 async def test_a_member_can_borrow_and_read_a_snapshot(papers: Papers) -> None:
     lender, shelf = Desk(), FakeShelf()
-    lender.donor = Donor("n2", shelf, ManualClock())
+    lender.donor = SnapshotDonor("n2", shelf, ManualClock())
     [manifest] = shelf.manifests()
     async with reached(lender, papers) as way:
         assert await NEWEST.ask(way, "n2", None) == manifest

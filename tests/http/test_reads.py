@@ -12,10 +12,10 @@ from cluster.http import records
 from cluster.http.members import MemberReports
 from cluster.http.read_throttle import READS_PER_ITERATION
 from cluster.http.state import SLICE_BYTES
-from cluster.integrity.earlier_state import Step
+from cluster.integrity.earlier_state import ReplayedStep
 from cluster.node.look_back import LATEST, PastState
 from cluster.storage import store
-from cluster.storage.history import Mark
+from cluster.storage.history import LogMark
 from swoosh import limits, state
 from swoosh.hashing import PREFIX
 from swoosh.merkle import MerkleMap
@@ -97,7 +97,7 @@ async def test_an_earlier_state_has_the_fields_of_the_present_one(desk: Desk, as
 async def test_a_time_stands_for_the_last_entry_up_to_it(desk: Desk, ask: Caller, time: str, stamp_us: int) -> None:
     desk.look_back = Remembers(desk.machine.project("default"))
     assert (await ask.get(f"/state?at={time}")).status == 200
-    assert desk.look_back.asked == [Mark(1, stamp_us)]
+    assert desk.look_back.asked == [LogMark(1, stamp_us)]
 
 
 async def test_a_state_that_is_not_kept_names_the_oldest_one(desk: Desk, ask: Caller) -> None:
@@ -113,11 +113,11 @@ async def test_a_state_that_is_not_kept_names_the_oldest_one(desk: Desk, ask: Ca
 async def test_changes_name_the_signer_and_are_paged(desk: Desk, ask: Caller) -> None:
     class Changed(Remembers):
         async def read_past_state(  # type: ignore[override]
-            self, project: str, upto: Mark, deadline: float, *, since: Mark, steps_max: int
+            self, project: str, upto: LogMark, deadline: float, *, since: LogMark, steps_max: int
         ) -> PastState:
             self.asked += [since, upto]
             signer, change = KEYS["operator"].principal, Change("Pause.Phase", "RUNNING", "PAUSED")
-            step = Step(2, 1, "CONTROL_PAUSED", signer, "", "2026-01-01T00:00:00.000+00:00#0", (change,))
+            step = ReplayedStep(2, 1, "CONTROL_PAUSED", signer, "", "2026-01-01T00:00:00.000+00:00#0", (change,))
             return PastState(2, None, [step][:steps_max])
 
     desk.look_back = Changed(None)
@@ -126,7 +126,7 @@ async def test_changes_name_the_signer_and_are_paged(desk: Desk, ask: Caller) ->
     reply = await ask.get("/changes?from=1&limit=1")
     assert [(each["name"], each["changes"][0]["after"]) for each in reply.body["changes"]] == [("operator", "PAUSED")]
     assert (reply.body["next"], reply.body["index"]) == (2, 2)
-    assert desk.look_back.asked == [Mark(1, LATEST), Mark(3, LATEST)]
+    assert desk.look_back.asked == [LogMark(1, LATEST), LogMark(3, LATEST)]
     assert (await ask.get("/changes?from=1&to=2&limit=1")).body["next"] is None
 
 
@@ -283,10 +283,10 @@ async def test_a_long_search_in_the_rejections_does_not_block_other_requests(
             seen.append(turns)
             yield matching
 
-    monkeypatch.setattr(store, "REJECTIONS_A_SLICE", 1)
+    monkeypatch.setattr(store, "REJECTIONS_PER_SLICE", 1)
     monkeypatch.setattr(desk.store, "rejections", slices)
     for number in range(8):
-        desk.store.reject(Refused(Code.WRONG_PHASE, ("x",), f"p{number}"), number)
+        desk.store.record_refusal(Refused(Code.WRONG_PHASE, ("x",), f"p{number}"), number)
     beside = asyncio.ensure_future(others())
     try:
         assert (await ask.get("/rejections?project=nobody")).body["rejections"] == []

@@ -21,7 +21,7 @@ SECRET = "ghp_" + "aB3dE5fG7hJ9kL1mN2pQ4rS6tU8vW0xYz1A3"
 
 async def test_300_issues_that_arrive_together_are_each_proposed_once(desk, ask, steps, monkeypatch):
     refusals = []
-    monkeypatch.setattr(desk.store, "reject", lambda refused, *_: refusals.append(refused))
+    monkeypatch.setattr(desk.store, "record_refusal", lambda refused, *_: refusals.append(refused))
     replies = []
     for first in range(0, 300, 50):
         replies += await asyncio.gather(*(ingest(ask, number) for number in range(first, first + 50)))

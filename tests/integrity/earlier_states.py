@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterator
 import msgspec
 
 from cluster.integrity import earlier_state
-from cluster.integrity.earlier_state import Answer, Earlier, Key, Question
+from cluster.integrity.earlier_state import LedgerKey, PastStateQuery, PastStateResult, ReconstructedState
 from cluster.storage import history as files
-from cluster.storage.history import Entry
+from cluster.storage.history import HistoryEntry
 from swoosh import idempotency, state
 from swoosh.idempotency import LedgerEntry
 from tests.helpers.store_history import history
@@ -25,7 +25,7 @@ def after(entry: int) -> dict[str, str]:
 Ledger = Callable[[str, str], LedgerEntry | None]
 
 
-def ask(question: Question, newer: list[Entry], ledger: Ledger) -> Answer:
+def ask(question: PastStateQuery, newer: list[HistoryEntry], ledger: Ledger) -> PastStateResult:
     """Put a question as a node does that has this ledger, and these entries that are not kept yet."""
     answers = io.BytesIO()
 
@@ -33,16 +33,16 @@ def ask(question: Question, newer: list[Entry], ledger: Ledger) -> Answer:
         if newer:
             yield msgspec.msgpack.encode(newer)
         yield msgspec.msgpack.encode([])
-        keys = msgspec.msgpack.decode(answers.getvalue()[files.LENGTH_BYTES :], type=list[Key])
+        keys = msgspec.msgpack.decode(answers.getvalue()[files.LENGTH_BYTES :], type=list[LedgerKey])
         found = [(*key, ledger(*key)) for key in keys]
         yield msgspec.msgpack.encode([(name, key, idempotency.encode(row)) for name, key, row in found if row])
 
-    return earlier_state.answer(question, told(), answers, history().chart)
+    return earlier_state.answer_query(question, told(), answers, history().chart)
 
 
 LATER = 1 << 60
 
 
-def hash_in(answer: Answer) -> str | None:
-    assert isinstance(answer, Earlier), answer
+def hash_in(answer: PastStateResult) -> str | None:
+    assert isinstance(answer, ReconstructedState), answer
     return (answer.rows and msgspec.json.decode(answer.rows[0][1] or b"", type=state.Head).state_hash) or None

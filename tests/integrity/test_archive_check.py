@@ -8,10 +8,10 @@ import pytest
 
 from chaos.workload import steer
 from cluster.integrity.archive_check import ArchiveCheck
-from cluster.integrity.stored import subject
+from cluster.integrity.stored import open_for_check
 from cluster.storage import archive
-from cluster.storage.archive import DiskFolder, Writer
-from cluster.storage.oldest_records import oldest
+from cluster.storage.archive import ArchivingCluster, DiskFolder
+from cluster.storage.oldest_records import iterate_oldest_steps
 from swoosh.hashing import hash_of_entries
 from tests.helpers.stored_solo import PERIOD_MS, StoredSolo
 
@@ -30,8 +30,8 @@ class Archived:
             solo.must("TASK_DROPPED", {"task": name, "reason": "not needed"})
         solo.tick(PERIOD_MS)
         tasks = dict(solo.regions().tasks.entries)
-        lines = [archive.task_line(*each) for each in tasks.items()]
-        self.write(archive.tasks_file("default", solo.store.head("default").seq, lines))
+        lines = [archive.encode_task_line(*each) for each in tasks.items()]
+        self.write(archive.build_tasks_file("default", solo.store.head("default").seq, lines))
         solo.must("TASKS_REMOVED", {"tasks": ["a", "b"], "archived": True}, head=hash_of_entries(tasks))
         solo.toggle(8)
         for _ in range(3):
@@ -41,8 +41,8 @@ class Archived:
         asyncio.run(self.folder.write(self.solo.machine.cluster_id, file))
 
     def archive(self, count):
-        steps = [step for step, _ in islice(oldest(self.solo.store, "default"), count)]
-        self.write(archive.records_file("default", self.solo.store.first_seq("default"), steps))
+        steps = [step for step, _ in islice(iterate_oldest_steps(self.solo.store, "default"), count)]
+        self.write(archive.build_records_file("default", self.solo.store.first_seq("default"), steps))
 
     def remove(self, count):
         self.archive(count)
@@ -50,7 +50,7 @@ class Archived:
         self.solo.must("RECORDS_REMOVED", self.solo.removal(count) | {"archived": True})
 
     def check(self):
-        check = ArchiveCheck(subject(self.solo.kv, self.solo.chart), self.folder)
+        check = ArchiveCheck(open_for_check(self.solo.kv, self.solo.chart), self.folder)
         check.run()
         return check
 
@@ -152,10 +152,10 @@ def test_the_folder_of_an_erased_project_may_be_deleted(archived):
 
 def test_what_an_earlier_cluster_did_after_its_backup_is_not_part_of_the_history(archived):
     cluster_id = archived.solo.machine.cluster_id
-    steps = list(archive.steps_of(archived.folder, [Writer(cluster_id)], "default"))
+    steps = list(archive.read_steps(archived.folder, [ArchivingCluster(cluster_id)], "default"))
     backed_up_at = archive.wal.decode(steps[4].step.record).index
-    restored = [Writer(cluster_id, backed_up_at), Writer("the-new-one")]
-    assert [each.seq for each in archive.steps_of(archived.folder, restored, "default", 2)] == [2, 3, 4, 5]
+    restored = [ArchivingCluster(cluster_id, backed_up_at), ArchivingCluster("the-new-one")]
+    assert [each.seq for each in archive.read_steps(archived.folder, restored, "default", 2)] == [2, 3, 4, 5]
 
 
 def test_a_missing_folder_is_not_created(archived, tmp_path):

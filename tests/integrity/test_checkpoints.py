@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 import swoosh.machine
-from cluster.integrity.checkpoints import KEPT, agreed
+from cluster.integrity.checkpoints import KEPT, find_majority_hash
 from cluster.node.parts import NodeIntervals
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import Family
@@ -73,7 +73,7 @@ def test_the_hash_of_a_majority_is_in_the_log_and_survives_a_restart() -> None:
         group.run_until(lambda: restarted.node.health.caught_up)
         held = restarted.node.store.checkpoint
         assert held is not None and held.at >= last.at
-        document = restarted.node.checkpoints.document()
+        document = restarted.node.checkpoints.build_status()
         assert document["checkpoint"]["index"] == held.at and document["halted"] is None
         assert document["checkpoint"]["age_s"] >= 0.0
 
@@ -138,18 +138,18 @@ def test_reports_reach_the_next_leader() -> None:
                 group.hold(host.name, old.name)  # nothing they say arrives
         index = old.node.machine.position.index
         for host in group.live():
-            host.node.checkpoints._own[index] = host.node.machine.cluster_hash
+            host.node.checkpoints._own_hashes[index] = host.node.machine.cluster_hash
         old.kill()
         group.heal()
         group.run_until(lambda: any((c := h.node.store.checkpoint) is not None and c.at == index for h in group.live()))
 
 
 def test_the_checkpoint_needs_a_majority_of_equal_reports() -> None:
-    assert agreed({}, 3) is None
-    assert agreed({"a": "x", "b": "y"}, 3) is None
-    assert agreed({"a": "x", "b": "x"}, 3) == "x"
-    assert agreed({"a": "x", "b": "x", "c": "y", "d": "y"}, 5) is None
-    assert agreed({"a": "x"}, 1) == "x"
+    assert find_majority_hash({}, 3) is None
+    assert find_majority_hash({"a": "x", "b": "y"}, 3) is None
+    assert find_majority_hash({"a": "x", "b": "x"}, 3) == "x"
+    assert find_majority_hash({"a": "x", "b": "x", "c": "y", "d": "y"}, 5) is None
+    assert find_majority_hash({"a": "x"}, 1) == "x"
 
 
 # --- nodes that differ ------------------------------------------------------------------------------------------------
@@ -211,7 +211,7 @@ def test_a_node_with_a_failed_check_asks_the_others_and_stays_down_if_it_differs
         odd = leader if leads else others(group, leader)[0]
         work(group, leader.name, 3)
         lose_a_bit(odd)
-        group.spawn(odd.node.checkpoints.doubt("a record differs"), odd)
+        group.spawn(odd.node.checkpoints.compare_and_stop("a record differs"), odd)
         group.run_until(lambda: not odd.alive)
         facts = stopped_as_diverged(odd)
         assert facts["agreed"] != facts["ours"]
@@ -226,7 +226,7 @@ def test_a_node_with_a_failed_replay_may_restart_if_all_nodes_have_its_state() -
         leader = group.leading()
         work(group, leader.name, 3)
         odd = others(group, leader)[0]
-        group.spawn(odd.node.checkpoints.doubt("a record differs"), odd)
+        group.spawn(odd.node.checkpoints.compare_and_stop("a record differs"), odd)
         group.run_until(lambda: not odd.alive)
         assert stopped_as_diverged(odd)["report"] == "a record differs"
         odd.start()
@@ -242,7 +242,7 @@ def without_successor(group: Group) -> NodeHost:
         peer.raft.suspend("the test wants no successor")
     index = odd.node.machine.position.index
     for host in group.live():
-        host.node.checkpoints._own[index] = host.node.machine.cluster_hash
+        host.node.checkpoints._own_hashes[index] = host.node.machine.cluster_hash
     return odd
 
 

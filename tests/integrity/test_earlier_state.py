@@ -13,14 +13,14 @@ import pytest
 
 from chaos.workload.solo import Solo
 from cluster.integrity import earlier_state
-from cluster.integrity.earlier_state import Earlier, NotKept, Question
-from cluster.integrity.keep_history import keep
+from cluster.integrity.earlier_state import PastStateQuery, ReconstructedState, StateNotKept
+from cluster.integrity.keep_history import update_history
 from cluster.node.look_back import PastStateReader
 from cluster.runtime.clock import SystemClock
 from cluster.storage import history as files
 from cluster.storage import layout
-from cluster.storage.history import LIMITS, History, Mark
-from cluster.storage.kv import Batch, Family, MemoryKeyValue
+from cluster.storage.history import LIMITS, History, LogMark
+from cluster.storage.kv import Family, KeyValueBatch, MemoryKeyValue
 from cluster.storage.store import Store
 from swoosh import state
 from swoosh.outcome import Accepted
@@ -39,21 +39,21 @@ def ledger() -> Ledger:
     return recorded(MemoryKeyValue()).ledger
 
 
-def at(where: Path, project: str, index: int, stamp_us: int = LATER) -> Question:
-    return Question(str(where), history().cluster_id, project, Mark(index, stamp_us))
+def at(where: Path, project: str, index: int, stamp_us: int = LATER) -> PastStateQuery:
+    return PastStateQuery(str(where), history().cluster_id, project, LogMark(index, stamp_us))
 
 
 def kept_upto(where: Path, index: int) -> None:
     """Keep the entries up to an index, as a node does after a snapshot there."""
     kv = MemoryKeyValue()
     recorded(kv, index)
-    keep(where, LIMITS, kv, None)
+    update_history(where, LIMITS, kv, None)
 
 
 @pytest.fixture
 def where(tmp_path: Path) -> Path:
     """A history that begins with the cluster."""
-    History(tmp_path / "history").begin(create(MemoryKeyValue()))
+    History(tmp_path / "history").start_part(create(MemoryKeyValue()))
     return tmp_path / "history"
 
 
@@ -74,15 +74,15 @@ def test_each_step_names_who_proposed_it_and_what_it_changed(where: Path, ledger
     kept_upto(where, LAST)
     records = [record for applied in history().applied for record, _ in applied.records if record.project == "apollo"]
     first, last = records[3].index, records[9].index
-    question = msgspec.structs.replace(at(where, "apollo", last), since=Mark(first, LATER), steps_max=100)
+    question = msgspec.structs.replace(at(where, "apollo", last), since=LogMark(first, LATER), steps_max=100)
     answer = ask(question, [], ledger)
-    assert isinstance(answer, Earlier)
+    assert isinstance(answer, ReconstructedState)
     assert [(step.seq, step.transition, step.signer) for step in answer.steps] == [
         (record.seq, record.transition_name, record.signer) for record in records if first < record.index <= last
     ]
     assert all(any(change.path == "HLCLast.HLC" for change in step.changes) for step in answer.steps)
     page = ask(msgspec.structs.replace(question, steps_max=2), [], ledger)
-    assert isinstance(page, Earlier) and page.steps == answer.steps[: len(page.steps)]
+    assert isinstance(page, ReconstructedState) and page.steps == answer.steps[: len(page.steps)]
     assert len(page.steps) >= 2 and page.at.index == page.steps[-1].index
 
 
@@ -90,7 +90,7 @@ def test_a_time_stands_for_the_last_entry_up_to_it(where: Path, ledger: Ledger) 
     kept_upto(where, LAST)
     entry = next(applied for applied in history().applied[20:] if applied.records)
     answer = ask(at(where, "apollo", LAST, entry.position.stamp_us), [], ledger)
-    assert isinstance(answer, Earlier) and answer.at.stamp_us == entry.position.stamp_us
+    assert isinstance(answer, ReconstructedState) and answer.at.stamp_us == entry.position.stamp_us
     assert hash_in(answer) == after(entry.position.index)["apollo"]
 
 
@@ -103,17 +103,17 @@ def test_a_repeated_key_in_a_batch_is_known_from_the_ledger(tmp_path: Path) -> N
     assert isinstance(solo.propose("CONTROL_RESUMED", {"reason": "r"}, signer="op"), Accepted)
     projects = [project for name in solo.machine.project_ids() if (project := solo.machine.project(name))]
     rows = [row for project in projects for row in state.rows_changed(None, project)]
-    History(tmp_path).begin(Store.create(MemoryKeyValue(), rows, solo.machine.position, {}))
+    History(tmp_path).start_part(Store.create(MemoryKeyValue(), rows, solo.machine.position, {}))
     again, further = (solo.document("CONTROL_PAUSED", {"reason": "r"}, key=key) for key in "bc")
     repeated, done = solo.apply(solo.batch([again, further], "op")).outcomes
     assert isinstance(repeated, Accepted) and repeated.duplicate and isinstance(done, Accepted) and not done.duplicate
-    question = Question(str(tmp_path), solo.machine.cluster_id, "atlas", Mark(done.index, LATER))
+    question = PastStateQuery(str(tmp_path), solo.machine.cluster_id, "atlas", LogMark(done.index, LATER))
     assert hash_in(ask(question, list(solo.log[-1:]), solo.source.ledger)) == done.state_post_hash
 
 
 def test_missing_entries_are_named(where: Path, ledger: Ledger) -> None:
     answer = ask(at(where, "apollo", 40), history().entries[30:], ledger)
-    assert answer == NotKept("entry 1 is not kept")
+    assert answer == StateNotKept("entry 1 is not kept")
 
 
 def test_a_node_that_fetched_a_snapshot_begins_anew_and_keeps_the_rest(where: Path, ledger: Ledger) -> None:
@@ -121,32 +121,32 @@ def test_a_node_that_fetched_a_snapshot_begins_anew_and_keeps_the_rest(where: Pa
     kept_upto(where, 20)
     kv = MemoryKeyValue()
     store = recorded(kv, 50)
-    batch = Batch()
-    batch.delete_range(Family.LOG, layout.number(0), layout.number(40))
+    batch = KeyValueBatch()
+    batch.delete_range(Family.LOG, layout.encode_number(0), layout.encode_number(40))
     kv.write(batch, sync=True)
-    keep(where, LIMITS, kv, None)
+    update_history(where, LIMITS, kv, None)
     assert [(part.begin.index, part.end.index) for part in History(where).parts()] == [(0, 20), (50, 50)]
     assert store.position().index == 50
     assert hash_in(ask(at(where, "apollo", 20), [], ledger)) == after(20)["apollo"]
     assert hash_in(ask(at(where, "apollo", 55), history().entries[50:], ledger)) == after(55)["apollo"]
-    assert ask(at(where, "apollo", 30), [], ledger) == NotKept("entry 21 is not kept")
+    assert ask(at(where, "apollo", 30), [], ledger) == StateNotKept("entry 21 is not kept")
 
 
 def test_a_node_of_an_earlier_release_begins_with_its_last_snapshot(tmp_path: Path, ledger: Ledger) -> None:
     base, target = MemoryKeyValue(), MemoryKeyValue()
     recorded(base, 20)
     recorded(target, 50)
-    keep(tmp_path / "history", LIMITS, target, base)
+    update_history(tmp_path / "history", LIMITS, target, base)
     [part] = History(tmp_path / "history").parts()
     assert (part.begin.index, part.end.index) == (20, 50)
     assert hash_in(ask(at(tmp_path / "history", "apollo", 33), [], ledger)) == after(33)["apollo"]
-    assert ask(at(tmp_path / "history", "apollo", 19), [], ledger) == NotKept("it is older than what is kept")
+    assert ask(at(tmp_path / "history", "apollo", 19), [], ledger) == StateNotKept("it is older than what is kept")
 
 
 def test_a_node_can_tell_all_it_has_before_it_is_refused(tmp_path: Path) -> None:
     told = iter([msgspec.msgpack.encode(history().entries[:3]), msgspec.msgpack.encode([])])
-    answer = earlier_state.answer(at(tmp_path, "apollo", 2), told, io.BytesIO(), history().chart)
-    assert answer == NotKept("it is older than what is kept")
+    answer = earlier_state.answer_query(at(tmp_path, "apollo", 2), told, io.BytesIO(), history().chart)
+    assert answer == StateNotKept("it is older than what is kept")
     assert next(told, None) is None
 
 
@@ -154,8 +154,8 @@ async def test_a_process_that_cannot_be_started_is_the_reason(tmp_path: Path, mo
     unused: Any = None
     look_back = PastStateReader(History(tmp_path), history().genesis, create(MemoryKeyValue()), unused, SystemClock())
     monkeypatch.setattr(sys, "executable", str(tmp_path / "replaced"))
-    answer = await look_back.read_past_state("apollo", Mark(2, LATER), 1e9)
-    assert isinstance(answer, NotKept) and "No such file" in answer.reason
+    answer = await look_back.read_past_state("apollo", LogMark(2, LATER), 1e9)
+    assert isinstance(answer, StateNotKept) and "No such file" in answer.reason
 
 
 def test_the_oldest_part_goes_first_and_the_newest_stays(where: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -164,7 +164,7 @@ def test_the_oldest_part_goes_first_and_the_newest_stays(where: Path, monkeypatc
         kept_upto(where, index)
     parts = History(where).parts()
     assert len(parts) > 3 and all(one.end == following.begin for one, following in pairwise(parts))
-    with History(where).held():
+    with History(where).prevent_removal():
         History(where).prune(0, 0)
         assert History(where).parts() == parts, "a backup reads them"
     History(where).prune(sum(part.size for part in parts[-2:]), 0)
@@ -191,7 +191,7 @@ def test_a_damaged_file_is_named(where: Path, ledger: Ledger) -> None:
     log = max(where.glob("0-0/30-*"))
     log.write_bytes(log.read_bytes()[:-20])
     answer = ask(at(where, "apollo", 30), [], ledger)
-    assert isinstance(answer, NotKept) and str(log) in answer.reason
+    assert isinstance(answer, StateNotKept) and str(log) in answer.reason
 
 
 def test_a_full_disk_leaves_what_was_kept(where: Path) -> None:

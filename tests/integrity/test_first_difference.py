@@ -7,9 +7,9 @@ from collections.abc import Mapping
 import msgspec
 import pytest
 
-from cluster.integrity.first_difference import Compared, End, Record, StoreSide, compare
+from cluster.integrity.first_difference import CopyComparison, ProjectHead, RecordFields, StoredCopy, compare_copies
 from cluster.storage import layout, store
-from cluster.storage.kv import Batch, Family, MemoryKeyValue
+from cluster.storage.kv import Family, KeyValueBatch, MemoryKeyValue
 from cluster.storage.store import Store
 from swoosh import wal
 from tests.helpers.store_history import history, recorded
@@ -17,31 +17,31 @@ from tests.helpers.store_history import history, recorded
 LAST = len(history().entries)
 
 
-class Counted(StoreSide):
+class Counted(StoredCopy):
     """Counts the records that are read."""
 
     reads = 0
 
-    async def record(self, project: str, seq: int) -> Record | None:
+    async def record(self, project: str, seq: int) -> RecordFields | None:
         self.reads += 1
         return await super().record(project, seq)
 
 
 def change_from(kv: MemoryKeyValue, project: str, first: int) -> int:
     """Rewrite the records of a project from one on, as a node with a wrong reducer would. Returns its log index."""
-    held, batch, previous = Store(kv), Batch(), None
+    held, batch, previous = Store(kv), KeyValueBatch(), None
     records = [wal.decode(data) for data in held.wal(project, first, 1_000)]
     for record in records:
         changed = msgspec.structs.replace(
             record, window_id="wrong", prev_record_hash=previous or record.prev_record_hash
         )
         data = wal.encode(changed)
-        store._put(batch, Family.WAL, layout.record(project, record.seq), data)
+        store._put_with_checksum(batch, Family.WAL, layout.record_key(project, record.seq), data)
         previous = wal.record_hash(data)
     head = held.head(project)
     assert head is not None and previous is not None
     row = msgspec.json.encode(msgspec.structs.replace(head, wal_head=previous))
-    store._put(batch, Family.HEAD, layout.named(project), row)
+    store._put_with_checksum(batch, Family.HEAD, layout.join_key(project), row)
     kv.write(batch, sync=True)
     return records[0].index
 
@@ -51,8 +51,8 @@ async def test_the_first_record_that_differs_is_found_with_few_reads(first: int)
     wrong = MemoryKeyValue()
     recorded(wrong)
     index = change_from(wrong, "apollo", first)
-    one, other = Counted(recorded(MemoryKeyValue())), StoreSide(Store(wrong))
-    found = await compare(one, other)
+    one, other = Counted(recorded(MemoryKeyValue())), StoredCopy(Store(wrong))
+    found = await compare_copies(one, other)
     assert found.upto == LAST and found.difference is not None
     assert (found.difference.entry, found.difference.project, found.difference.seq) == (index, "apollo", first)
     left, right = found.difference.records
@@ -64,51 +64,51 @@ async def test_the_earliest_of_several_projects_counts() -> None:
     wrong = MemoryKeyValue()
     recorded(wrong)
     indexes = [change_from(wrong, "gemini", 1), change_from(wrong, "apollo", 5)]
-    found = await compare(StoreSide(recorded(MemoryKeyValue())), StoreSide(Store(wrong)))
+    found = await compare_copies(StoredCopy(recorded(MemoryKeyValue())), StoredCopy(Store(wrong)))
     assert found.difference is not None and found.difference.entry == min(indexes)
 
 
 async def test_a_copy_that_is_only_behind_does_not_differ() -> None:
-    one, other = StoreSide(recorded(MemoryKeyValue(), 40)), StoreSide(recorded(MemoryKeyValue()))
-    assert await compare(one, other) == await compare(other, one) == Compared(40, None)
+    one, other = StoredCopy(recorded(MemoryKeyValue(), 40)), StoredCopy(recorded(MemoryKeyValue()))
+    assert await compare_copies(one, other) == await compare_copies(other, one) == CopyComparison(40, None)
 
 
 async def test_a_transition_that_only_one_side_accepted_is_a_difference() -> None:
-    class Lacks(StoreSide):
+    class Lacks(StoredCopy):
         """Did not accept the last transition of a project, though it has applied the entry."""
 
-        async def ends(self) -> tuple[int, Mapping[str, End]]:
-            index, ends = await super().ends()
+        async def read_heads(self) -> tuple[int, Mapping[str, ProjectHead]]:
+            index, ends = await super().read_heads()
             return index, {**ends, "apollo": ends["apollo"]._replace(seq=ends["apollo"].seq - 1)}
 
-        async def record(self, project: str, seq: int) -> Record | None:
-            _, ends = await self.ends()
+        async def record(self, project: str, seq: int) -> RecordFields | None:
+            _, ends = await self.read_heads()
             return await super().record(project, seq) if seq <= ends[project].seq else None
 
     whole = recorded(MemoryKeyValue())
-    found = await compare(Lacks(whole), StoreSide(whole))
+    found = await compare_copies(Lacks(whole), StoredCopy(whole))
     assert found.difference is not None and found.difference.records[0] is None and found.difference.records[1]
 
 
 async def test_states_that_differ_under_equal_records_are_reported() -> None:
-    class Changed(StoreSide):
-        async def ends(self) -> tuple[int, Mapping[str, End]]:
-            index, ends = await super().ends()
+    class Changed(StoredCopy):
+        async def read_heads(self) -> tuple[int, Mapping[str, ProjectHead]]:
+            index, ends = await super().read_heads()
             return index, {**ends, "apollo": ends["apollo"]._replace(state_hash="other")}
 
     whole = recorded(MemoryKeyValue())
-    found = await compare(Changed(whole), StoreSide(whole))
+    found = await compare_copies(Changed(whole), StoredCopy(whole))
     assert found.difference is not None and found.difference.records == (None, None)
     assert found.difference.project == "apollo"
 
 
-class Pruned(StoreSide):
+class Pruned(StoredCopy):
     """Has removed the first eight records of a project."""
 
     async def first_seq(self, project: str) -> int:
         return 9 if project == "apollo" else 1
 
-    async def record(self, project: str, seq: int) -> Record | None:
+    async def record(self, project: str, seq: int) -> RecordFields | None:
         assert seq >= await self.first_seq(project), "a node would refuse this"
         return await super().record(project, seq)
 
@@ -118,7 +118,7 @@ async def test_only_records_that_both_sides_keep_are_compared(first: int, expect
     wrong = MemoryKeyValue()
     recorded(wrong)
     change_from(wrong, "apollo", first)
-    found = await compare(Pruned(recorded(MemoryKeyValue())), StoreSide(Store(wrong)))
+    found = await compare_copies(Pruned(recorded(MemoryKeyValue())), StoredCopy(Store(wrong)))
     assert found.difference is not None and (found.difference.seq, found.difference.may_be_earlier) == expected
 
 
@@ -126,5 +126,5 @@ async def test_removed_records_are_no_difference() -> None:
     whole = recorded(MemoryKeyValue())
     for seq, not_compared in ((4, ("apollo",)), (12, ())):
         index = wal.decode(whole.record("apollo", seq) or b"").index
-        behind = StoreSide(recorded(MemoryKeyValue(), index))
-        assert await compare(Pruned(whole), behind) == Compared(index, None, not_compared)
+        behind = StoredCopy(recorded(MemoryKeyValue(), index))
+        assert await compare_copies(Pruned(whole), behind) == CopyComparison(index, None, not_compared)

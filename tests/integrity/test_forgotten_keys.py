@@ -1,7 +1,7 @@
 """A key that is used again after LEDGER_PRUNED is no damage to the store."""
 
 from chaos.workload.solo import Solo, the_chart
-from cluster.integrity.chains import chain
+from cluster.integrity.chains import verify_project_chain
 from cluster.storage.store import ORIGIN, Store
 from swoosh import genesis
 from swoosh.machine import Machine
@@ -16,4 +16,4 @@ def test_the_chains_verify_with_two_records_under_one_key(kv):
     machine = Machine(solo.chart, solo.machine.cluster_id, store)
     for entry in [(1, 0, None), *solo.log]:
         store.commit(machine.apply(*entry))
-    assert len(list(chain(store, "atlas", {}))) == store.ledger("atlas", "twice").seq == 2
+    assert len(list(verify_project_chain(store, "atlas", {}))) == store.ledger("atlas", "twice").seq == 2

@@ -19,17 +19,17 @@ from click.testing import CliRunner, Result
 from cluster import config
 from cluster.cli import main
 from cluster.integrity import restore, store_files, stored
-from cluster.integrity.earlier_state import Continued, Earlier, Question
-from cluster.integrity.keep_history import keep
+from cluster.integrity.earlier_state import AncestorCluster, PastStateQuery, ReconstructedState
+from cluster.integrity.keep_history import update_history
 from cluster.raft.journal import decode_meta
 from cluster.runtime import exits
 from cluster.storage import backup, layout
 from cluster.storage import history as files
-from cluster.storage.backup import Contents
-from cluster.storage.history import LIMITS, History, Limits, Mark
+from cluster.storage.backup import BackupContents
+from cluster.storage.history import LIMITS, History, HistoryLimits, LogMark
 from cluster.storage.kv import Delete, Family, RocksKeyValue
-from cluster.storage.snapshot_install import File, Offer, digest_of, list_files, piece_of
-from cluster.storage.snapshots import MANIFEST_NAME, DirectoryShelf
+from cluster.storage.snapshot_install import SnapshotFile, SnapshotOffer, describe_files, hash_file, read_chunk
+from cluster.storage.snapshots import MANIFEST_NAME, DiskSnapshotStorage
 from cluster.storage.store import Divergence, Store
 from swoosh import genesis, snapshot
 from swoosh.proposal import CLUSTER
@@ -60,28 +60,30 @@ def left(tmp_path_factory: pytest.TempPathFactory) -> Path:
     told, home = history(), tmp_path_factory.mktemp("left")
     with closing(RocksKeyValue.create(home / "store")) as kv:
         write_log(kv, told.entries)
-        store, shelf, kept = create(kv), DirectoryShelf(home / "snapshots"), History(home / "history")
-        kept.begin(store)
+        store, shelf, kept = create(kv), DiskSnapshotStorage(home / "snapshots"), History(home / "history")
+        kept.start_part(store)
         for applied in told.applied[:APPLIED]:
             store.commit(applied)
             if applied.position.index == KEPT:
-                keep(kept.directory, LIMITS, kv, None)
+                update_history(kept.directory, LIMITS, kv, None)
         manifest = snapshot.describe(told.machine(store), store.last_hlc)
-        store.keep_snapshot(APPLIED, snapshot.encode(manifest), oldest=APPLIED)
+        store.save_snapshot_manifest(APPLIED, snapshot.encode(manifest), oldest=APPLIED)
         shelf.checkpoint(kv, APPLIED)
-        shelf.complete(manifest)
+        shelf.finish_blocking(manifest)
     files = [path for path in shelf.path(APPLIED).iterdir() if path.name != MANIFEST_NAME]
-    offer = Offer("n1", manifest, tuple(File(path.name, path.stat().st_size, digest_of(path)) for path in files))
-    asyncio.run(_save(home / "backup", Contents(told.cluster_id, offer), shelf, kept))
+    offer = SnapshotOffer(
+        "n1", manifest, tuple(SnapshotFile(path.name, path.stat().st_size, hash_file(path)) for path in files)
+    )
+    asyncio.run(_save(home / "backup", BackupContents(told.cluster_id, offer), shelf, kept))
     return home
 
 
-async def _save(path: Path, contents: Contents, shelf: DirectoryShelf, kept: History) -> None:
+async def _save(path: Path, contents: BackupContents, shelf: DiskSnapshotStorage, kept: History) -> None:
     places = {backup.STORE: shelf.path(APPLIED), backup.HISTORY: kept.directory}
-    contents = msgspec.structs.replace(contents, history=await list_files(kept.directory, kept.names()))
-    with backup.written(path) as file:
-        async for piece in backup.archive(
-            contents, lambda folder, each, offset: piece_of(places[folder] / each.name, offset, 1 << 20)
+    contents = msgspec.structs.replace(contents, history=await describe_files(kept.directory, kept.list_files()))
+    with backup.open_for_writing(path) as file:
+        async for piece in backup.stream_archive(
+            contents, lambda folder, each, offset: read_chunk(places[folder] / each.name, offset, 1 << 20)
         ):
             file.write(piece)
 
@@ -92,7 +94,7 @@ def init(directory: Path, *options: str | Path, nodes: int = 1) -> Result:
 
 
 def content(directory: Path) -> dict[str, str]:
-    return {str(path): digest_of(path) for path in directory.rglob("*") if path.is_file()}
+    return {str(path): hash_file(path) for path in directory.rglob("*") if path.is_file()}
 
 
 SOURCES = {
@@ -119,9 +121,9 @@ def test_every_node_begins_with_the_whole_state(left: Path, tmp_path: Path, sour
 
 def _is_whole(home: Path, upto: int) -> None:
     told, settings = history(), config.load(home / "swoosh.toml", {})
-    assert store_files.examine(settings, told.chart).fault is None
+    assert store_files.diagnose_store(settings, told.chart).exit_code is None
     with exits.raised(), closing(RocksKeyValue.open(settings.store_path)) as kv:
-        found, meta = stored.subject(kv, told.chart), decode_meta(kv.get(Family.META, layout.RAFT))
+        found, meta = stored.open_for_check(kv, told.chart), decode_meta(kv.get(Family.META, layout.RAFT))
         assert (meta.node, meta.vote, kv.get(Family.META, layout.MEMBERS)) == (home.name, None, None)
         assert found.store.position().index == upto + LEFT_OUT
         assert genesis.earlier_ids(found.genesis) == (told.cluster_id,)
@@ -153,7 +155,10 @@ def test_the_first_snapshot_is_a_base_for_the_next_and_for_another_restore(left:
     again = genesis.decode((tmp_path / "b" / "genesis.json").read_bytes())
     assert len(genesis.earlier_ids(again)) == 2
     assert (
-        store_files.examine(config.load(tmp_path / "b" / "node-1" / "swoosh.toml", {}), history().chart).fault is None
+        store_files.diagnose_store(
+            config.load(tmp_path / "b" / "node-1" / "swoosh.toml", {}), history().chart
+        ).exit_code
+        is None
     )
 
 
@@ -171,13 +176,13 @@ def test_a_restored_cluster_shows_what_was_before(left: Path, tmp_path: Path, so
     settings = config.load(tmp_path / "c" / "node-1" / "swoosh.toml", {})
     with closing(RocksKeyValue.open(settings.store_path)) as kv:
         ledger, restored = Store(kv).ledger, Store(kv).position().index
-        earlier = (Continued(history().cluster_id, last),)
+        earlier = (AncestorCluster(history().cluster_id, last),)
 
-        def about(project: str, index: int, since: int | None = None) -> Earlier:
-            place = None if since is None else Mark(since, LATER)
-            where = (str(settings.history_path), settings.cluster_id, project, Mark(index, LATER), place)
-            found = ask(Question(*where, steps_max=1_000, earlier=earlier), [], ledger)
-            assert isinstance(found, Earlier), found
+        def about(project: str, index: int, since: int | None = None) -> ReconstructedState:
+            place = None if since is None else LogMark(since, LATER)
+            where = (str(settings.history_path), settings.cluster_id, project, LogMark(index, LATER), place)
+            found = ask(PastStateQuery(*where, steps_max=1_000, earlier=earlier), [], ledger)
+            assert isinstance(found, ReconstructedState), found
             return found
 
         for entry in (*range(5, last, 12), last):
@@ -195,7 +200,7 @@ def test_a_restored_cluster_shows_what_was_before(left: Path, tmp_path: Path, so
 def test_a_restore_removes_no_earlier_states(left: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """There may be more of them than a new node keeps by default."""
     monkeypatch.setattr(files, "PART_BYTES_MIN", 0)
-    monkeypatch.setattr(config.node, "Limits", lambda **_: Limits(size=1))
+    monkeypatch.setattr(config.node, "HistoryLimits", lambda **_: HistoryLimits(size=1))
     assert init(tmp_path / "c", "--from-store", left).exit_code == 0
     parts = History(tmp_path / "c" / "node-1" / "history").parts()
     assert [part.begin.index for part in parts] == [0, LAST, LAST + LEFT_OUT]
@@ -298,4 +303,4 @@ def test_of_several_stopped_nodes_the_one_with_the_newest_entry_counts(left: Pat
         write_log(kv, history().entries[:KEPT])
         create(kv)
     nodes = [tmp_path / "behind", shutil.copytree(left, tmp_path / "ahead")]
-    assert restore.from_stores(nodes, tmp_path / "new", history().chart).origin.index == LAST
+    assert restore.load_from_stores(nodes, tmp_path / "new", history().chart).origin.index == LAST

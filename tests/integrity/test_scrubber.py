@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from cluster.integrity.scrubber import SLICE_STEPS, Scrubber
+from cluster.integrity.scrubber import SLICE_STEPS, StoreScrubber
 from cluster.runtime.clock import ManualClock
 from cluster.storage import layout
 from cluster.storage.kv import Family, KeyValue, MemoryKeyValue, Put
@@ -28,8 +28,8 @@ PERIOD = 60.0
 def filled(kv: KeyValue) -> Store:
     """A store with rows in every family."""
     store = recorded(kv)
-    store.reject(Refused(Code.STALE_STATE, ("long ago",)), 1)
-    store.keep_snapshot(5, b"{}", oldest=1)
+    store.record_refusal(Refused(Code.STALE_STATE, ("long ago",)), 1)
+    store.save_snapshot_manifest(5, b"{}", oldest=1)
     position = store.position()
     settled = CheckpointItem(position.index, "sha256-" + "0" * 64, ("n1", "n2"))
     undecided = CheckpointItem(position.index + 1, "", ("n1",))
@@ -41,13 +41,13 @@ def filled(kv: KeyValue) -> Store:
     return store
 
 
-def scrubber(store: Store, clock: ManualClock | None = None) -> Scrubber:
+def scrubber(store: Store, clock: ManualClock | None = None) -> StoreScrubber:
     told = history()
-    return Scrubber(told.machine(store), store, told.chart, told.genesis, clock or ManualClock(), PERIOD)
+    return StoreScrubber(told.machine(store), store, told.chart, told.genesis, clock or ManualClock(), PERIOD)
 
 
 def whole_pass(store: Store) -> int:
-    return sum(1 for _ in scrubber(store).everything())
+    return sum(1 for _ in scrubber(store).verify_everything())
 
 
 def test_an_intact_store_is_read_to_the_end(kv: KeyValue) -> None:
@@ -67,7 +67,7 @@ def test_a_flipped_bit_is_found_in_every_family(kv: KeyValue, family: Family) ->
         flipped[bit // 8] ^= 1 << bit % 8
         overwrite(kv, Put(family, key, bytes(flipped)))
         with pytest.raises(Corrupt) as caught:
-            list(reader.everything())
+            list(reader.verify_everything())
         overwrite(kv, Put(family, key, value))
         print(family, key, bit, caught.value)
     whole_pass(store)
@@ -85,10 +85,10 @@ def test_a_row_rewritten_with_the_right_checksum_is_found(family: Family, change
     kv = MemoryKeyValue()
     store = filled(kv)
     reader = scrubber(store)
-    within = () if family is Family.REGISTRY else layout.under("apollo")
+    within = () if family is Family.REGISTRY else layout.prefix_range("apollo")
     forge(kv, family, next(kv.iterate(family, *within))[0], **change)
     with pytest.raises(Corrupt, match=fault):
-        list(reader.everything())
+        list(reader.verify_everything())
 
 
 def test_the_checkpoint_survives_in_the_store() -> None:
@@ -153,9 +153,9 @@ def test_entries_applied_during_a_scrub_do_not_disturb_it() -> None:
 def test_health_shows_the_progress_of_the_scrub() -> None:
     with Group(143, nodes=1, scrub_period=10.0) as group:
         leader = group.leading()
-        assert leader.node.scrubber.document()["age_s"] is None
+        assert leader.node.scrubber.build_status()["age_s"] is None
         group.run_until(lambda: leader.node.scrubber.passes == 2)
-        document = leader.node.scrubber.document()
+        document = leader.node.scrubber.build_status()
         assert document["passes"] == 2 and document["steps_last_pass"] > 0 and 0 <= document["age_s"] <= 10.0
 
 
@@ -166,7 +166,7 @@ def test_a_pass_that_is_given_up_does_not_count_and_the_next_begins_at_once() ->
             group.propose(leader.name, group.create(f"p{number}"))
         reader = leader.node.scrubber
         group.run_until(lambda: reader.steps > SLICE_STEPS)
-        reader.start_over()
+        reader.restart_pass()
         group.run_until(lambda: reader.steps <= SLICE_STEPS, 1.0)
         assert reader.passes == 0
         group.run_until(lambda: reader.passes == 1)

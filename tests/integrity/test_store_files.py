@@ -24,7 +24,7 @@ from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import SeededEntropy
 from cluster.storage.kv import RocksKeyValue
 from cluster.storage.snapshot_install import CURRENT_NAME, READY_NAME
-from cluster.storage.snapshots import DirectoryShelf
+from cluster.storage.snapshots import DiskSnapshotStorage
 from cluster.storage.store import Store
 from cluster.storage.sync_marker import FileWitness
 from tests.helpers.users import NOBODY, as_ordinary_user, closed_to_users, give_all, needs_root, public_directory
@@ -50,7 +50,7 @@ def opened(home: Path) -> tuple[RocksKeyValue, Journal]:
 
 def test_examining_a_store_does_not_change_it(home: Path) -> None:
     for _ in range(2):
-        assert store_files.examine(settings(home)) == store_files.Condition(None, "the store is healthy")
+        assert store_files.diagnose_store(settings(home)) == store_files.StoreCondition(None, "the store is healthy")
     kv, journal = opened(home)
     assert journal.boots == 1
     kv.close()
@@ -64,8 +64,8 @@ def test_damage_in_a_store_that_can_be_opened_is_found(home: Path) -> None:
     data = bytearray(table.read_bytes())
     data[10] ^= 1
     table.write_bytes(data)
-    assert store_files.examine(found).fault is None, "it opens"
-    assert store_files.examine(found, config.packaged_chart()).fault is ExitCode.DAMAGED
+    assert store_files.diagnose_store(found).exit_code is None, "it opens"
+    assert store_files.diagnose_store(found, config.packaged_chart()).exit_code is ExitCode.DAMAGED
 
 
 @pytest.mark.parametrize("name", ["CURRENT", "witness"])
@@ -82,30 +82,30 @@ def test_files_that_a_damaged_file_system_cannot_read_are_a_damaged_store(
 
     for call in ("stat", "open"):
         monkeypatch.setattr(os, call, damaged(getattr(os, call)))
-    condition = store_files.examine(settings(home))
-    assert (condition.fault, condition.reason) == (ExitCode.DAMAGED, "the store cannot be opened")
+    condition = store_files.diagnose_store(settings(home))
+    assert (condition.exit_code, condition.reason) == (ExitCode.DAMAGED, "the store cannot be opened")
 
 
 def test_a_damaged_store_is_distinguished_from_one_that_must_be_kept(home: Path) -> None:
     found = settings(home)
     kv, journal = opened(home)
-    assert store_files.examine(found).fault is ExitCode.UNAVAILABLE, "another process has it"
+    assert store_files.diagnose_store(found).exit_code is ExitCode.UNAVAILABLE, "another process has it"
     with exits.raised(), pytest.raises(exits.Stopped) as stop:
-        journal.must_hold(journal.incarnation.hex(), journal.sequence + 1)
+        journal.check_not_rolled_back(journal.incarnation.hex(), journal.sequence + 1)
     assert stop.value.code is ExitCode.ROLLED_BACK
     kv.close()
-    assert store_files.examine(found).fault is ExitCode.ROLLED_BACK
-    assert store_files.examine(found).replaceable
+    assert store_files.diagnose_store(found).exit_code is ExitCode.ROLLED_BACK
+    assert store_files.diagnose_store(found).replaceable
     other = home.parent / "node-2"
     for name in ("store", "witness"):
         (home / name).rename(home / f"{name}.mine")
         (other / name).rename(home / name)
-    assert store_files.examine(found).fault is ExitCode.MISCONFIGURED
-    assert not store_files.examine(found).replaceable
+    assert store_files.diagnose_store(found).exit_code is ExitCode.MISCONFIGURED
+    assert not store_files.diagnose_store(found).replaceable
     (home / "witness").unlink()
-    assert store_files.examine(found).fault is ExitCode.DAMAGED
+    assert store_files.diagnose_store(found).exit_code is ExitCode.DAMAGED
     shutil.rmtree(home / "store")
-    assert store_files.examine(found).fault is ExitCode.DAMAGED
+    assert store_files.diagnose_store(found).exit_code is ExitCode.DAMAGED
 
 
 def test_a_replaced_store_is_kept_next_to_the_new_one(home: Path) -> None:
@@ -113,10 +113,10 @@ def test_a_replaced_store_is_kept_next_to_the_new_one(home: Path) -> None:
     for number in (1, 2):
         moved = store_files.set_aside(found)
         assert [path.name for path in moved] == [f"store.damaged-{number}", f"witness.damaged-{number}"]
-        store_files.create(found, found.genesis(), chart, SeededEntropy(number), rejoining=True)
-        assert store_files.examine(found).rejoining
+        store_files.create_store(found, found.genesis(), chart, SeededEntropy(number), rejoining=True)
+        assert store_files.diagnose_store(found).rejoining
     with pytest.raises(FileExistsError):
-        store_files.create(found, found.genesis(), chart, SeededEntropy(3))
+        store_files.create_store(found, found.genesis(), chart, SeededEntropy(3))
     before = sorted(home.iterdir())
     replace_store(found, found.genesis(), chart, confirmed=True)
     assert sorted(home.iterdir()) == before, "a supervisor repeats the command, and the node uses the same new store"
@@ -124,7 +124,7 @@ def test_a_replaced_store_is_kept_next_to_the_new_one(home: Path) -> None:
     assert journal.rejoining and Store(kv).position().index == 0
     journal.end_rejoining()
     kv.close()
-    assert not store_files.examine(found).rejoining
+    assert not store_files.diagnose_store(found).rejoining
 
 
 def test_the_manual_brings_back_a_store_that_was_replaced_by_mistake(home: Path) -> None:
@@ -138,7 +138,7 @@ def test_the_manual_brings_back_a_store_that_was_replaced_by_mistake(home: Path)
     (found.snapshots_path / "30").mkdir(parents=True)
     before = sorted(home.rglob("*"))
     aside = store_files.set_aside(found)
-    store_files.create(found, found.genesis(), config.packaged_chart(), SeededEntropy(2), rejoining=True)
+    store_files.create_store(found, found.genesis(), config.packaged_chart(), SeededEntropy(2), rejoining=True)
     found.store_path.rename(home / "store-2")
     (home / CURRENT_NAME).write_text("store-2")
     (home / READY_NAME).write_text("{}")
@@ -149,7 +149,7 @@ def test_the_manual_brings_back_a_store_that_was_replaced_by_mistake(home: Path)
     for path in aside:
         path.rename(path.with_name(path.name.partition(".damaged-")[0]))
     assert sorted(home.rglob("*")) == before
-    assert store_files.examine(found) == store_files.Condition(None, "the store is healthy")
+    assert store_files.diagnose_store(found) == store_files.StoreCondition(None, "the store is healthy")
 
 
 def test_a_process_started_with_rejoin_can_install_a_snapshot_later(home: Path) -> None:
@@ -170,18 +170,18 @@ def test_snapshots_and_history_of_a_wrong_state_are_not_used(home: Path) -> None
     assert history == home / "history.damaged-1" and not found.history_path.exists()
     assert aside.name == "30.damaged-1"
     assert sorted(path.name for path in found.snapshots_path.iterdir()) == ["2025", aside.name]
-    assert DirectoryShelf(found.snapshots_path).manifests() == [] and aside.exists()
-    assert store_files.set_snapshots_aside(found) == [] and store_files.examine(found).fault is None
+    assert DiskSnapshotStorage(found.snapshots_path).manifests() == [] and aside.exists()
+    assert store_files.set_snapshots_aside(found) == [] and store_files.diagnose_store(found).exit_code is None
 
 
 def test_an_unfinished_store_is_made_again(home: Path) -> None:
     """A power cut can happen between the two renames, or before the new store has its first record."""
     found = settings(home)
     found.store_path.rename(home / "store.damaged-1")
-    assert store_files.examine(found).replaceable
+    assert store_files.diagnose_store(found).replaceable
     assert [path.name for path in store_files.set_aside(found)] == ["witness.damaged-2"]
     RocksKeyValue.create(found.store_path).close()
-    assert store_files.examine(found).replaceable
+    assert store_files.diagnose_store(found).replaceable
 
 
 # --- other users ------------------------------------------------------------------------------------------------------
@@ -208,10 +208,10 @@ def test_a_store_that_is_closed_to_the_user_is_not_replaced(shared: Path, name: 
     (closed,) = shared.glob(name)
     before = sorted(shared.iterdir())
     with closed_to_users(closed), as_ordinary_user():
-        condition = store_files.examine(found)
+        condition = store_files.diagnose_store(found)
         with exits.raised(), pytest.raises(exits.Stopped) as stop:
             replace_store(found, found.genesis(), chart, confirmed=True)
-    assert condition.fault is stop.value.code is ExitCode.MISCONFIGURED, condition
+    assert condition.exit_code is stop.value.code is ExitCode.MISCONFIGURED, condition
     assert not condition.replaceable
     assert f"{closed} belongs to " in condition.reason
     assert condition.reason.endswith(f" {shared}"), "the command that opens it"
@@ -223,10 +223,10 @@ def test_the_user_of_a_node_can_open_a_store_that_root_made_or_examined(shared: 
     found, umask = settings(shared), os.umask(0o077)
     try:
         store_files.set_aside(found)
-        store_files.create(found, found.genesis(), config.packaged_chart(), SeededEntropy(2), rejoining=True)
-        assert store_files.examine(found).rejoining
+        store_files.create_store(found, found.genesis(), config.packaged_chart(), SeededEntropy(2), rejoining=True)
+        assert store_files.diagnose_store(found).rejoining
     finally:
         os.umask(umask)
     assert {(path.stat().st_uid, path.stat().st_gid) for path in shared.rglob("*")} == {(NOBODY, NOBODY)}
     with as_ordinary_user():
-        assert store_files.examine(found).rejoining
+        assert store_files.diagnose_store(found).rejoining

@@ -17,13 +17,13 @@ import pytest
 from chaos.workload.solo import Solo, key_of, next_chart
 from cluster.integrity import background, verify
 from cluster.integrity.stored import Finding
-from cluster.integrity.verify import Report
+from cluster.integrity.verify import IntegrityReport
 from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.exits import ExitCode
 from cluster.storage import layout, store
 from cluster.storage.kv import Delete, DeleteRange, Family, KeyValue, MemoryKeyValue, Put, RocksKeyValue
-from cluster.storage.snapshots import DirectoryShelf, Snapshots
+from cluster.storage.snapshots import DiskSnapshotStorage, SnapshotTaker
 from cluster.storage.store import Divergence, Store
 from swoosh import canonical, genesis, proposal, signing, snapshot, state
 from swoosh import entry as log_entry
@@ -46,12 +46,12 @@ PEOPLE = Solo(history().chart).names
 T = TypeVar("T")
 
 
-def examine(kv: KeyValue) -> Report:
-    return verify.examine(kv, history().chart)
+def examine(kv: KeyValue) -> IntegrityReport:
+    return verify.verify_store(kv, history().chart)
 
 
-def replayed(kv: KeyValue, base: KeyValue | None = None) -> Report:
-    return verify.examine_replay(kv, history().chart, base, audited=True)
+def replayed(kv: KeyValue, base: KeyValue | None = None) -> IntegrityReport:
+    return verify.verify_by_replay(kv, history().chart, base, audited=True)
 
 
 def checks(findings: tuple[Finding, ...]) -> set[str]:
@@ -64,7 +64,7 @@ def checks(findings: tuple[Finding, ...]) -> set[str]:
 def test_a_correct_store_has_no_findings() -> None:
     kv = MemoryKeyValue()
     recorded(kv)
-    everything = Report(len(history().entries), ())
+    everything = IntegrityReport(len(history().entries), ())
     assert examine(kv) == everything
     assert replayed(kv) == everything
 
@@ -72,7 +72,7 @@ def test_a_correct_store_has_no_findings() -> None:
 def test_a_new_store_has_no_findings() -> None:
     kv = MemoryKeyValue()
     create(kv)
-    assert examine(kv) == replayed(kv) == Report(0, ())
+    assert examine(kv) == replayed(kv) == IntegrityReport(0, ())
 
 
 @pytest.mark.parametrize("base", [1, 17, 40])
@@ -86,7 +86,7 @@ def test_a_replay_can_start_at_any_snapshot(base: int) -> None:
 def test_a_missing_replay_is_reported_and_is_not_a_finding() -> None:
     kv = MemoryKeyValue()
     recorded(kv)
-    overwrite(kv, DeleteRange(Family.LOG, b"", layout.number(10)))
+    overwrite(kv, DeleteRange(Family.LOG, b"", layout.encode_number(10)))
     report = replayed(kv)
     assert report.findings == ()
     assert "begins at index 10" in report.unchecked[0]
@@ -98,7 +98,7 @@ def test_a_store_with_another_chart_does_not_count_as_diverged() -> None:
     kv, told = MemoryKeyValue(), history()
     recorded(kv)
     other = told.chart._replace(hash="sha256-" + "0" * 64)
-    report = verify.examine_replay(kv, other)
+    report = verify.verify_by_replay(kv, other)
     assert report.findings == ()
     assert "chart" in report.unchecked[0]
 
@@ -115,12 +115,12 @@ def another_result(kv: KeyValue) -> None:
     after = msgspec.structs.replace(project, regions=after_regions, region_hashes=hashes, state_hash=state_hash)
     for path, data in state.rows_changed(project, after):
         assert data is not None
-        plant(kv, *layout.row(path), data)
+        plant(kv, *layout.row_key(path), data)
 
 
 def another_fact(kv: KeyValue) -> None:
     fact = next(Store(kv).facts())
-    forge(kv, Family.REGISTRY, layout.named(fact.kind, fact.subject), expires_at=fact.expires_at + 1)
+    forge(kv, Family.REGISTRY, layout.join_key(fact.kind, fact.subject), expires_at=fact.expires_at + 1)
 
 
 def an_earlier_index(kv: KeyValue) -> None:
@@ -185,16 +185,16 @@ def test_a_store_marked_as_diverged_never_verifies() -> None:
 
 
 ZERO = "sha256-" + "0" * 64
-FOURTH = layout.record("apollo", 4)
+FOURTH = layout.record_key("apollo", 4)
 
 
 def first_key(kv: KeyValue, family: Family) -> bytes:
-    return next(kv.iterate(family, *layout.under("apollo")))[0]
+    return next(kv.iterate(family, *layout.prefix_range("apollo")))[0]
 
 
 def index_another_decision(kv: KeyValue) -> None:
     dr_id = msgspec.json.decode(next(Store(kv).decisions("apollo", 4, 1)))["dr_id"]
-    plant(kv, Family.DECISION, layout.decision(dr_id), layout.record("apollo", 5))
+    plant(kv, Family.DECISION, layout.decision_id_key(dr_id), layout.record_key("apollo", 5))
 
 
 def change_the_last_record(kv: KeyValue) -> None:
@@ -206,7 +206,7 @@ def change_the_last_record(kv: KeyValue) -> None:
 LIES: dict[str, Callable[[KeyValue], None]] = {
     "a record": lambda kv: forge_record(kv, 3, signer="somebody else"),
     "the last record": change_the_last_record,
-    "a missing record": lambda kv: overwrite(kv, Delete(Family.WAL, layout.record("apollo", 5))),
+    "a missing record": lambda kv: overwrite(kv, Delete(Family.WAL, layout.record_key("apollo", 5))),
     "a decision": lambda kv: forge(kv, Family.DECISION, FOURTH, justification="because"),
     "a decision, as if redacted": lambda kv: forge(
         kv, Family.DECISION, FOURTH, justification="[REDACTED]", redactions=["justification"]
@@ -232,10 +232,10 @@ def test_a_snapshot_that_differs_from_its_manifest_is_found() -> None:
     held = recorded(kv)
     index = held.position().index
     manifest = snapshot.describe(history().machine(held), held.last_hlc)
-    held.keep_snapshot(index, snapshot.encode(manifest), oldest=0)
+    held.save_snapshot_manifest(index, snapshot.encode(manifest), oldest=0)
     assert examine(kv).findings == ()
     forged = msgspec.structs.replace(manifest, cluster_hash="sha256-" + "0" * 64)
-    held.keep_snapshot(index, snapshot.encode(forged), oldest=0)
+    held.save_snapshot_manifest(index, snapshot.encode(forged), oldest=0)
     assert checks(examine(kv).findings) == {"state"}
 
 
@@ -245,10 +245,10 @@ def test_a_checkpoint_with_a_flipped_bit_in_any_row_is_not_installed(family: Fam
     kv = MemoryKeyValue()
     held = recorded(kv)
     manifest = snapshot.describe(history().machine(held), held.last_hlc)
-    assert verify.examine_state(kv, history().chart, manifest).findings == ()
+    assert verify.verify_checkpoint(kv, history().chart, manifest).findings == ()
     for key, row in list(kv.iterate(family)):
         overwrite(kv, Put(family, key, row[:-1] + bytes([row[-1] ^ 1])))
-        assert checks(verify.examine_state(kv, history().chart, manifest).findings) == {"state"}
+        assert checks(verify.verify_checkpoint(kv, history().chart, manifest).findings) == {"state"}
         overwrite(kv, Put(family, key, row))
 
 
@@ -367,7 +367,7 @@ def test_a_valid_signature_of_an_unregistered_key_is_found(kind: type[Item]) -> 
     first, *more = replayed(kv).findings
     assert (first.check, first.place) == ("signature", f"index {index} item 0")
     assert "was not registered" in first.reason and checks(tuple(more)) <= {"replay"}
-    assert "signature" not in checks(verify.examine_replay(kv, history().chart).findings), "that is for audits"
+    assert "signature" not in checks(verify.verify_by_replay(kv, history().chart).findings), "that is for audits"
 
 
 def test_signatures_after_a_revocation_are_found_and_earlier_ones_stay_valid() -> None:
@@ -441,7 +441,7 @@ async def taken(tmp_path: Path, *, damage: Callable[[KeyValue], None] | None = N
     kv, told = RocksKeyValue.create(tmp_path / "store"), history()
     write_log(kv, told.entries)
     held = create(kv)
-    snapshots = Snapshots(held, DirectoryShelf(tmp_path / "snapshots"), told.chart, ManualClock())
+    snapshots = SnapshotTaker(held, DiskSnapshotStorage(tmp_path / "snapshots"), told.chart, ManualClock())
     for upto in (20, told.activation):
         machine = told.machine(advance(held, upto))
         if upto > 20 and damage is not None:
@@ -480,7 +480,7 @@ async def test_a_planted_difference_is_found_by_a_replay_alone(
 @pytest.mark.system
 @pytest.mark.timeout(600)
 async def test_a_damaged_snapshot_stops_the_node(tmp_path: Path) -> None:
-    head = layout.named("apollo")
+    head = layout.join_key("apollo")
     base, target = await taken(tmp_path, damage=lambda kv: overwrite(kv, Put(Family.HEAD, head, b"0000{}")))
     with pytest.raises(exits.Stopped) as stopped:
         await background.check_in_background(base, target, False)
@@ -524,7 +524,7 @@ async def test_a_check_that_is_killed_leaves_no_copy(tmp_path: Path, monkeypatch
 @pytest.mark.timeout(600)
 @pytest.mark.extended
 async def test_a_skipped_replay_is_not_reported_as_done(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    cut = DeleteRange(Family.LOG, layout.number(1), layout.number(30))
+    cut = DeleteRange(Family.LOG, layout.encode_number(1), layout.encode_number(30))
     base, target = await taken(tmp_path, damage=lambda kv: overwrite(kv, cut))
     assert await background.check_in_background(base, target, True) is None
     said = capsys.readouterr().out

@@ -13,7 +13,7 @@ from aiohttp.test_utils import make_mocked_request
 from cluster.http.app import public_app
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import Batch, Family, Put
+from cluster.storage.kv import Family, KeyValueBatch, Put
 from cluster.telemetry.metrics import Metrics
 from swoosh import wal
 from swoosh.machine import Applied
@@ -113,7 +113,7 @@ def test_changes_stay_invisible_if_the_sync_fails(nodes: int) -> None:
         exposed = caller.metrics.exposition()
         write = leader.kv.write
 
-        def failing(batch: Batch, *, sync: bool) -> None:
+        def failing(batch: KeyValueBatch, *, sync: bool) -> None:
             if sync and any(isinstance(op, Put) and op.family is Family.LOG for op in batch.operations):
                 exits.fatal(ExitCode.DISK, "store write failed")
             write(batch, sync=sync)

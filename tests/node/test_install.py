@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from cluster.node.parts import NodeIntervals
-from cluster.raft.install import Installer
-from cluster.raft.retention import Keep
+from cluster.raft.install import SnapshotInstaller
+from cluster.raft.retention import LogLimits
 from cluster.storage import layout
-from cluster.storage.kv import Batch, Family
+from cluster.storage.kv import Family, KeyValueBatch
 from cluster.storage.store import Divergence
 from tests.helpers.group import Group, Neighbours, NodeHost, NodeProcess, accepted
 
@@ -29,7 +29,7 @@ SHARED = (
 
 
 def cutting(seed: int, **how: Any) -> Group:
-    return Group(seed, keep=Keep(entries=KEPT), pace=PACE, **how)
+    return Group(seed, keep=LogLimits(entries=KEPT), pace=PACE, **how)
 
 
 def write(group: Group, count: int) -> None:
@@ -122,7 +122,7 @@ def test_stamps_keep_increasing_after_all_stamped_entries_were_cut() -> None:
         for host in group.live():
             host.set_wall_offset(-3_600_000_000)
         group.run(1.0)
-        stamps = [host.raft._stamps._newest() for host in group.live()]
+        stamps = [host.raft._stamps._newest_stamp() for host in group.live()]
         assert stamps == [host.node.machine.position.stamp_us for host in group.live()]
         assert min(stamps) > 0
 
@@ -141,7 +141,7 @@ def test_a_follower_behind_the_cut_installs_the_snapshot_of_another_follower() -
         assert leader.node.donor.loan is None
         back(group, follower)
         assert follower.starts == starts + 2, "one process to fetch, one to go on"
-        assert (follower.journal.incarnation, follower.place.offered()) == (incarnation, None)
+        assert (follower.journal.incarnation, follower.place.current_offer()) == (incarnation, None)
         assert follower.raft.first_index > 1 and follower.raft.term >= promised
         write(group, 5)
         back(group, follower)
@@ -176,7 +176,7 @@ def test_a_start_after_a_crash_at_any_write_of_an_install_repairs_it(
     with cutting(14) as group:
         follower = left_behind(group)
         follower.start()
-        group.run_until(lambda: follower.place.ready() is not None, 30.0)
+        group.run_until(lambda: follower.place.ready_manifest() is not None, 30.0)
         group.run_until(lambda: not follower.alive)
 
         def dying() -> NodeProcess:
@@ -234,12 +234,12 @@ def test_a_damaged_snapshot_is_not_installed_but_that_of_another_member() -> Non
         follower = left_behind(group)
         (donor,) = (host for host in group.live() if host is not group.leading())
         index = donor.shelf.manifests()[-1].last_applied_index
-        taken = donor.shelf.taken(index)
+        taken = donor.shelf.get_copy(index)
         key, value = next(iter(taken.iterate(Family.HEAD)))
         taken._live.values[Family.HEAD][key] = value[:-2] + bytes([value[-2] ^ 1]) + value[-1:]
         follower.start()
         group.run_until(lambda: donor.node.donor.loan is not None)
-        group.run_until(lambda: follower.place.ready() is not None, 60.0)
+        group.run_until(lambda: follower.place.ready_manifest() is not None, 60.0)
         assert donor.shelf.manifests()[-1].last_applied_index == index, "it still offers the damaged one"
         back(group, follower)
 
@@ -252,7 +252,7 @@ class Recovering(NodeProcess):
 
     async def main(self) -> None:
         peers = [name for name in self.host.cluster.names if name != self.name]
-        installer = Installer(peers, self.host.place, Neighbours(self.host), self.clock)
+        installer = SnapshotInstaller(peers, self.host.place, Neighbours(self.host), self.clock)
         await installer.recover(self.host.journal.first_index)
 
 
@@ -268,7 +268,7 @@ def test_a_node_with_a_wrong_state_gets_a_new_one_and_keeps_its_log_and_vote(
         back(group, wrong)
         log, promised = wrong.log(), (wrong.raft.term, wrong.journal.incarnation)
         wrong.node.store.mark_diverged(Divergence(3, "sha256-ours", "sha256-theirs"))
-        batch = Batch()
+        batch = KeyValueBatch()
         row = next(iter(wrong.kv.iterate(Family.HEAD)))
         batch.put(Family.HEAD, row[0], b"wrong")
         wrong.kv.write(batch, sync=True)
@@ -277,7 +277,7 @@ def test_a_node_with_a_wrong_state_gets_a_new_one_and_keeps_its_log_and_vote(
             patched.setattr(wrong, "new_process", lambda: Recovering(wrong))
             patched.setattr(group.network, "is_up", lambda a, b: True)
             wrong.start()
-            group.run_until(lambda: wrong.place.ready() is not None)
+            group.run_until(lambda: wrong.place.ready_manifest() is not None)
             wrong.kill()
         wrong.start()
         assert wrong.log() == log[-len(wrong.log()) :]

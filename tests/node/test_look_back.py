@@ -2,10 +2,10 @@
 
 import pytest
 
-from cluster.integrity.earlier_state import NotKept
+from cluster.integrity.earlier_state import StateNotKept
 from cluster.node.look_back import LATEST, PastState, PastStateReader
 from cluster.runtime.clock import SystemClock
-from cluster.storage.history import History, Mark
+from cluster.storage.history import History, LogMark
 from tests.helpers.stored_solo import StoredSolo
 from tests.integrity.earlier_states import ask
 
@@ -17,7 +17,7 @@ class Looking(StoredSolo):
         self.fed = []
         super().__init__()
         self.fed.clear()
-        History(directory).begin(self.store)
+        History(directory).start_part(self.store)
         self.look_back = PastStateReader(History(directory), self.genesis, self.store, None, SystemClock())
         self.look_back._run_child_process = self._ask
         self.project = "atlas"
@@ -30,8 +30,8 @@ class Looking(StoredSolo):
         return ask(question, self.fed, self.store.ledger)
 
     async def see(self, index, since=None):
-        start = None if since is None else Mark(since, LATEST)
-        return await self.look_back.read_past_state("atlas", Mark(index, LATEST), 1e12, since=start, steps_max=100)
+        start = None if since is None else LogMark(since, LATEST)
+        return await self.look_back.read_past_state("atlas", LogMark(index, LATEST), 1e12, since=start, steps_max=100)
 
 
 @pytest.fixture
@@ -48,7 +48,7 @@ async def test_the_oldest_state_is_the_one_after_the_last_removed_record(solo):
     assert solo.look_back.oldest_index("atlas") == paused.index
     assert (await solo.see(paused.index)).project.state_hash == paused.state_post_hash
     assert [step.seq for step in (await solo.see(newest, since=paused.index)).steps] == [3]
-    gone = NotKept("records 1 to 2 of atlas were removed")
+    gone = StateNotKept("records 1 to 2 of atlas were removed")
     assert await solo.see(created.index) == await solo.see(newest, since=created.index) == gone
 
 
@@ -56,7 +56,7 @@ async def test_nothing_from_before_an_erasure_is_shown_while_the_history_still_h
     solo.must("PROJECT_CREATED", {"brief": "hunter2"})
     closed = solo.must("PROJECT_CLOSED", {"reason": "done"})
     erased = solo.must("PROJECT_ERASED")
-    gone = NotKept(f"entry {erased.index} has erased a project, and with it all earlier states")
+    gone = StateNotKept(f"entry {erased.index} has erased a project, and with it all earlier states")
     assert await solo.see(closed.index) == await solo.see(erased.index, since=closed.index) == gone
     assert solo.look_back.oldest_index("atlas") == erased.index
     assert (await solo.see(erased.index)).project.state_hash == erased.state_post_hash

@@ -13,7 +13,7 @@ from cluster.node.reader import INDEX_WAITERS_MAX, READS_WAITING_MAX
 from cluster.providers.hmmm_votes import TallyResult
 from cluster.runtime.eager import run_eagerly
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import Batch, Family
+from cluster.storage.kv import Family, KeyValueBatch
 from swoosh.hashing import digest
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable, not_admitted, unknown
 from swoosh.state import as_project
@@ -249,7 +249,7 @@ def test_any_read_of_a_damaged_row_stops_the_node(family: Family, start: bytes, 
         accepted(group.propose("n0", group.create("atlas")))
         group.run(1.0)
         (key, value), *_ = leader.kv.iterate(family, start, end)
-        batch = Batch()
+        batch = KeyValueBatch()
         batch.put(family, key, value[:-1] + bytes([value[-1] ^ 1]))
         leader.kv.write(batch, sync=True)
         leader.kill()

@@ -8,8 +8,8 @@ import pytest
 
 from chaos.simulation.process import ProcessEnded
 from cluster.integrity.archive_check import ArchiveCheck
-from cluster.integrity.stored import subject
-from cluster.integrity.verify import examine
+from cluster.integrity.stored import open_for_check
+from cluster.integrity.verify import verify_store
 from cluster.providers import remover
 from cluster.providers.archive import Archiver
 from cluster.providers.bubble import DecisionRecordSource
@@ -77,11 +77,11 @@ class Site:
         self.group.run_until(lambda: self.group.leader() and self.has_only_removals(), 30.0)
         self.group.converge()
         for host in self.group.live():
-            assert examine(host.kv, self.group.people.chart).findings == ()
-            check = ArchiveCheck(subject(host.kv, self.group.people.chart), self.folder)
+            assert verify_store(host.kv, self.group.people.chart).findings == ()
+            check = ArchiveCheck(open_for_check(host.kv, self.group.people.chart), self.folder)
             check.run()
             assert (check.findings, check.unchecked) == ([], [])
-            assert check.records == host.node.store.removed(DEFAULT_PROJECT).seq
+            assert check.records == host.node.store.removed_records(DEFAULT_PROJECT).seq
 
     def has_only_removals(self):
         return all(b'"RECORDS_REMOVED"' in each for each in self.group.records(self.group.leader().name))
@@ -120,7 +120,7 @@ def test_the_period_of_the_cluster_applies_to_projects_from_before_and_after_it(
     for step in steps if is_period_first else reversed(steps):
         step()
         site.group.run(PERIOD / 2)
-    site.group.run_until(lambda: site.leader.node.store.removed("atlas"), 2 * PERIOD)
+    site.group.run_until(lambda: site.leader.node.store.removed_records("atlas"), 2 * PERIOD)
 
 
 def test_a_period_of_its_own_applies_to_a_project_that_had_none(site):
@@ -128,7 +128,7 @@ def test_a_period_of_its_own_applies_to_a_project_that_had_none(site):
     inputs = {"period_ms": int(PERIOD * 1000), "allow_short": True}
     name = site.leader.name
     accepted(site.group.propose(name, site.group.command(name, "RETENTION_SET", inputs, DEFAULT_PROJECT)))
-    site.group.run_until(lambda: site.leader.node.store.removed(DEFAULT_PROJECT), 2 * PERIOD)
+    site.group.run_until(lambda: site.leader.node.store.removed_records(DEFAULT_PROJECT), 2 * PERIOD)
 
 
 def test_records_stay_for_the_period_and_then_the_project_comes_to_rest(site):
@@ -210,9 +210,9 @@ def test_a_leader_without_an_archive_removes_nothing_that_must_be_archived(site)
     site.set_period()
     site.group.run(2 * PERIOD)
     assert "this node has no archive" in site.trouble()
-    assert site.leader.node.store.removed(DEFAULT_PROJECT) is None
+    assert site.leader.node.store.removed_records(DEFAULT_PROJECT) is None
     site.set_period(archive=False)
-    site.group.run_until(lambda: site.leader.node.store.removed(DEFAULT_PROJECT), PERIOD)
+    site.group.run_until(lambda: site.leader.node.store.removed_records(DEFAULT_PROJECT), PERIOD)
 
 
 def test_nodes_whose_disks_are_full_still_take_the_steps_that_make_room(site):
@@ -225,4 +225,4 @@ def test_nodes_whose_disks_are_full_still_take_the_steps_that_make_room(site):
     assert site.group.propose(name, site.group.load(name)).code is Code.DISK_LOW
     inputs = {"period_ms": 1_000, "allow_short": True}
     accepted(site.group.propose(name, site.group.command(name, "CLUSTER_RETENTION_SET", inputs)))
-    site.group.run_until(lambda: leader.node.store.removed(DEFAULT_PROJECT), 4 * PERIOD)
+    site.group.run_until(lambda: leader.node.store.removed_records(DEFAULT_PROJECT), 4 * PERIOD)

@@ -54,7 +54,7 @@ def stamps(group: Group) -> list[int]:
 @pytest.fixture(autouse=True)
 def _quickly_believed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Virtual time costs real time, too."""
-    monkeypatch.setattr(skew, "BELIEVED_SECONDS", BELIEVED_SECONDS)
+    monkeypatch.setattr(skew, "JUMP_WAIT_SECONDS_MAX", BELIEVED_SECONDS)
 
 
 def test_nothing_is_stamped_while_all_clocks_are_ahead_for_a_moment(group: Group) -> None:
@@ -126,4 +126,4 @@ def test_a_clock_that_is_corrected_alone_is_no_jump_of_all(group: Group) -> None
     group.hosts[wrong].set_wall_offset(0)
     group.hosts[away].start()
     group.run(1.5)
-    assert [group.node(name).raft.clock_trouble for name in group.names] == [None] * 3
+    assert [group.node(name).raft.clock_problem for name in group.names] == [None] * 3

@@ -9,7 +9,7 @@ import pytest
 
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import Batch
+from cluster.storage.kv import KeyValueBatch
 from swoosh.hashing import digest
 from swoosh.outcome import Answer, Code, Refused, Unavailable
 from tests.helpers.group import Group, NodeHost, accepted
@@ -30,7 +30,7 @@ def writes_of(host: NodeHost) -> list[bool]:
     seen: list[bool] = []
     write = host.kv.write
 
-    def noted(batch: Batch, *, sync: bool) -> None:
+    def noted(batch: KeyValueBatch, *, sync: bool) -> None:
         seen.append(sync)
         write(batch, sync=sync)
 

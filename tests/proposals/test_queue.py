@@ -26,7 +26,7 @@ from cluster.proposals.queue import (
 )
 from cluster.proposals.ranks import caller_of
 from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
-from cluster.raft.driver import Fate, NoQuorum, NotLeader
+from cluster.raft.driver import CommitResult, NoQuorum, NotLeader
 from cluster.raft.wire import COMMAND_BYTES_MAX
 from cluster.runtime.clock import ManualClock
 from swoosh import catalog, log_time, proposal
@@ -38,7 +38,7 @@ from swoosh.outcome import Accepted, Answer, Change, Code, Refused, Unavailable
 from swoosh.proposal import CLUSTER
 from tests.helpers.running import turns
 
-Done = Callable[[Fate, object], None]
+Done = Callable[[CommitResult, object], None]
 DECIDED_SECONDS = 20.0
 
 
@@ -50,7 +50,7 @@ class Raft:
     def __init__(self, solo: Solo) -> None:
         self.solo = solo
         self.term, self.kicks = TERM, 0
-        self.clock_trouble: str | None = None
+        self.clock_problem: str | None = None
         self.reads = self
         self.flight: list[tuple[int, bytes, Done]] = []
         self.rounds: list[asyncio.Future[int]] = []
@@ -60,10 +60,10 @@ class Raft:
     def last_index(self) -> int:
         return self.solo.machine.position.index + len(self.flight)
 
-    def kick(self) -> None:
+    def request_tick(self) -> None:
         self.kicks += 1
 
-    async def confirm(self, deadline: float) -> int:
+    async def confirm_leadership(self, deadline: float) -> int:
         self.rounds.append(asyncio.get_running_loop().create_future())
         return await self.rounds[-1]
 
@@ -110,14 +110,14 @@ class Leader:
         index, data, done = self.raft.flight.pop(0)
         applied = self.solo.feed(index, self.raft.term, data)
         self.creators.on_applied(applied)
-        done(Fate.COMMITTED, applied)
+        done(CommitResult.COMMITTED, applied)
         for wanted, waiting in self.raft.waits:
             if wanted <= index and not waiting.done():
                 waiting.set_result(None)
         await turns(10)
         return applied
 
-    async def lose(self, fate: Fate) -> None:
+    async def lose(self, fate: CommitResult) -> None:
         """End the oldest entry in flight with this outcome."""
         _, _, done = self.raft.flight.pop(0)
         done(fate, None)
@@ -242,8 +242,8 @@ async def test_a_refusal_from_an_earlier_term_is_not_sent(leader: Leader) -> Non
     assert unavailable(await one(stale)) == (Code.NO_LEADER, False)
 
 
-@pytest.mark.parametrize("fate", [Fate.REFUSED, Fate.UNKNOWN])
-async def test_a_refusal_is_not_sent_if_the_entry_of_the_same_batch_is_lost(leader: Leader, fate: Fate) -> None:
+@pytest.mark.parametrize("fate", [CommitResult.REFUSED, CommitResult.UNKNOWN])
+async def test_a_refusal_is_not_sent_if_the_entry_of_the_same_batch_is_lost(leader: Leader, fate: CommitResult) -> None:
     stale, _ = await leader.ask(leader.stale()), await leader.ask(leader.created("a"))
     await leader.gather()
     await leader.lose(fate)
@@ -282,10 +282,11 @@ async def test_waiting_proposals_are_not_admitted_when_leadership_is_lost(leader
 
 
 @pytest.mark.parametrize(
-    "fate, answered", [(Fate.REFUSED, (Code.NO_LEADER, False)), (Fate.UNKNOWN, (Code.OUTCOME_UNKNOWN, True))]
+    "fate, answered",
+    [(CommitResult.REFUSED, (Code.NO_LEADER, False)), (CommitResult.UNKNOWN, (Code.OUTCOME_UNKNOWN, True))],
 )
 async def test_proposals_in_flight_are_answered_with_what_is_known_about_them(
-    leader: Leader, fate: Fate, answered: tuple[Code, bool]
+    leader: Leader, fate: CommitResult, answered: tuple[Code, bool]
 ) -> None:
     asked = await leader.ask(leader.paused())
     await leader.gather()
@@ -312,13 +313,13 @@ async def test_a_proposal_that_expires_in_flight_is_unknown(leader: Leader) -> N
 
 
 async def test_a_leader_that_cannot_write_stamps_accepts_nothing(leader: Leader) -> None:
-    leader.raft.clock_trouble = "an hour off"
+    leader.raft.clock_problem = "an hour off"
     asked = await leader.ask(leader.paused(), leader.stale())
     assert [unavailable(answer) for answer in await asked] == [(Code.CLOCK, False)] * 2
 
 
 async def test_an_order_to_accept_the_clocks_waits_while_others_are_refused(leader: Leader) -> None:
-    leader.raft.clock_trouble = "all clocks jumped"
+    leader.raft.clock_problem = "all clocks jumped"
     transition, inputs = log_time.acceptance(leader.solo.chart, leader.solo.now_ms, 0)
     accepting = leader.solo.document(transition, inputs, project=CLUSTER, signer="admin")
     order = await leader.ask(leader.solo.item(accepting))
@@ -584,7 +585,7 @@ async def test_a_duplicate_of_a_proposal_in_flight_is_never_answered_as_not_admi
     leader.clock.advance(1.0)
     assert unavailable(await one(late)) == (Code.OUTCOME_UNKNOWN, True)
     if gathered_together:
-        await leader.lose(Fate.UNKNOWN)
+        await leader.lose(CommitResult.UNKNOWN)
     await leader.confirm(NotLeader("deposed"))
     assert unavailable(await one(lost)) == (Code.OUTCOME_UNKNOWN, True)
 
@@ -724,7 +725,7 @@ async def test_lost_projects_do_not_count_towards_the_quota() -> None:
     leader = bounded(1)
     lost = await leader.ask(leader.created("a"))
     await leader.gather()
-    await leader.lose(Fate.REFUSED)
+    await leader.lose(CommitResult.REFUSED)
     leader.solo.machine.pending.clear()  # as the node does when leadership moves
     again = await leader.ask(leader.created("b"))
     assert await leader.gather() is not None

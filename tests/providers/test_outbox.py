@@ -134,7 +134,7 @@ async def test_every_decision_record_arrives_once_in_order_with_its_id_as_key(wo
     assert len(set(ids)) == len(ids) == 10
     assert [call.headers["Idempotency-Key"] for call in works.outside.taken] == ids
     assert {call.project for call in works.outside.taken} == {"apollo", "gemini"}
-    assert works.store.delivered("bubble", "apollo") == 6
+    assert works.store.delivered_seq("bubble", "apollo") == 6
 
 
 async def test_a_sink_gets_the_hashed_record_and_its_place_in_the_chain(works: Works) -> None:
@@ -176,7 +176,7 @@ async def test_every_submission_arrives_and_links_to_its_decision() -> None:
         assert document["delivery"]["links"]["decision"][0] == decision.address(document["decision"])
         assert call.url == f"http://slurp.test/teams/apollo/submissions/{document['submission_id']}"
         assert (call.method, call.system, call.headers["Authorization"]) == ("PUT", "slurp", "Bearer secret")
-    assert works.store.delivered("slurp", "apollo") == found[-1]["delivery"]["seq"]
+    assert works.store.delivered_seq("slurp", "apollo") == found[-1]["delivery"]["seq"]
 
 
 async def test_a_decision_that_accepts_a_submission_links_to_it(works: Works) -> None:
@@ -341,7 +341,7 @@ async def test_only_an_admin_can_skip_a_refused_record(works: Works) -> None:
         assert await works.provider.pass_over("apollo", 2, "root") is None
         await works.pass_time(3)
     assert works.outside.of("apollo") == [1, 3, 4]
-    (left_out,) = Store(works.kv).passed_over("bubble")
+    (left_out,) = Store(works.kv).passed_over_records("bubble")
     assert (left_out.project, left_out.seq, left_out.by) == ("apollo", 2, "root")
     assert "422" in left_out.reason
     assert next(works.store.decisions("apollo", 2, 1)), "and the cluster still has it"
@@ -390,11 +390,11 @@ async def test_a_conflict_counts_as_delivered_only_if_it_is_about_the_same_recor
     works.outside.answer, works.outside.said = lambda call: 409, said
     async with works.running():
         await works.pass_time(1 + COMMIT_SECONDS)
-        assert [works.store.delivered("bubble", name) for name in ("apollo", "gemini")] == [0, 1]
+        assert [works.store.delivered_seq("bubble", name) for name in ("apollo", "gemini")] == [0, 1]
         assert "the archive is closed" in str(works.provider.build_status(0)["held"])
         works.outside.said = lambda call: b"have " + call.headers["Idempotency-Key"].encode()
         await works.pass_time(90)
-    assert works.store.delivered("bubble", "apollo") == 1
+    assert works.store.delivered_seq("bubble", "apollo") == 1
 
 
 async def test_the_numbers_of_records_in_flight_and_without_a_note_are_limited(works: Works) -> None:
@@ -434,7 +434,7 @@ async def test_a_new_leader_continues_from_the_last_note(works: Works) -> None:
         works.toggle("apollo", 2)
         await turns(40)
     assert works.outside.of("apollo") == [1, 2, 3]
-    assert works.store.delivered("bubble", "apollo") == 1
+    assert works.store.delivered_seq("bubble", "apollo") == 1
     works.outside.taken.clear()
     async with works.running():
         await works.pass_time(COMMIT_SECONDS + 1)

@@ -5,7 +5,7 @@ import json
 from chaos.workload import steer
 from chaos.workload.solo import TERM
 from cluster.integrity.archive_check import ArchiveCheck
-from cluster.integrity.stored import subject
+from cluster.integrity.stored import open_for_check
 from cluster.providers.archive import Archiver
 from cluster.providers.provider import Leadership
 from cluster.providers.remover import Remover
@@ -36,12 +36,12 @@ async def test_a_councils_finished_tasks_move_to_the_archive():
             await turns(10)
     results = solo.regions().results
     assert (len(results.entries), results.removed, remover.problem) == (0, len(finished), None)
-    [(_, path)] = archive.task_files(folder, cluster_id, "default", archive.TaskKind.COUNCIL)
-    assert archive.tasks_in(folder, path).keys() == finished
-    assert "ucxl://evidence/t1" in json.dumps(archive.tasks_in(folder, path)["t1"])
+    [(_, path)] = archive.list_task_files(folder, cluster_id, "default", archive.TaskKind.COUNCIL)
+    assert archive.read_tasks(folder, path).keys() == finished
+    assert "ucxl://evidence/t1" in json.dumps(archive.read_tasks(folder, path)["t1"])
 
     def findings():
-        check = ArchiveCheck(subject(solo.kv, solo.chart), folder)
+        check = ArchiveCheck(open_for_check(solo.kv, solo.chart), folder)
         check.run()
         return [each.reason for each in check.findings]
 

@@ -3,11 +3,11 @@
 import msgpack
 
 from cluster.raft import wire
-from cluster.raft.wire import Message
+from cluster.raft.wire import RaftMessage
 from tests.helpers.raft_group import append
 
 ENTRY = (b"\x00payload", 12, 3)
-SENTENCES: list[Message] = [
+SENTENCES: list[RaftMessage] = [
     {"type": "request_vote", "term": 3, "last_log_index": 11, "last_log_term": 2, "b": 7},
     {"type": "response_vote", "term": 3, "b": 7},
     append(3, ENTRY, (b"\x01", 13, 3), after=(11, 2), commit=10) | {"seen": {"n1": ("5c" * 16, 7)}},
@@ -31,7 +31,7 @@ SENTENCES: list[Message] = [
     {"type": "ping"},
 ]
 PICKLE = b"cos\nsystem\n(S'true'\ntR."
-FORBIDDEN: dict[str, Message] = {
+FORBIDDEN: dict[str, RaftMessage] = {
     "a client command, which only this node may append": {"type": "apply_command", "command": b"\x00x"},
     "a client command with a request id": {"type": "apply_command", "command": b"\x00x", "request_id": 1},
     "an answer to a forwarded command": {"type": "apply_command_response", "request_id": 1, "error": 0},

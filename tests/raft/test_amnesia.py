@@ -14,10 +14,10 @@ from chaos.simulation.network import Message
 from cluster.raft.driver import WITNESS_SYNC_SECONDS, NoQuorum, Role
 from cluster.raft.journal import Journal
 from cluster.raft.message_filter import ELECTIONS
-from cluster.raft.replica import Member
-from cluster.raft.store_identities import Members
+from cluster.raft.replica import RaftMember
+from cluster.raft.store_identities import PeerStores
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import Batch, Family
+from cluster.storage.kv import Family, KeyValueBatch
 from tests.helpers.raft_group import APPLIED, CALM, QUICK, Cluster, OurHost
 
 CAUGHT_UP = "it is trusted again once it has caught up"
@@ -25,7 +25,7 @@ CAUGHT_UP = "it is trusted again once it has caught up"
 
 def everybody_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     """Turn off the receivers' part of the rule: any store of a member counts."""
-    monkeypatch.setattr(Members, "counts", lambda self, peer: self.linked(peer) is not None)
+    monkeypatch.setattr(PeerStores, "has_accepted_store", lambda self, peer: self.linked_store(peer) is not None)
 
 
 def nobody_rejoins(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -123,7 +123,7 @@ def test_a_wiped_node_does_not_vote_twice_in_a_term(marker: bool, monkeypatch: p
         group.run(0.1)
         index, last_term = b.journal.last_index, b.journal.last_term
         late = {"type": "request_vote", "term": term, "last_log_index": index, "last_log_term": last_term}
-        b.run(lambda: b.transport.send(Member(x1.name), late))
+        b.run(lambda: b.transport.send(RaftMember(x1.name), late))
         group.run(0.2)
         leaders = [host.name for host in group.hosts.values() if host.is_leader() and host.term() == term]
         assert leaders == ([x2.name] if marker else [b.name, x2.name])
@@ -139,8 +139,8 @@ def test_a_rejoining_store_is_not_accepted_even_if_it_is_the_first_one_seen() ->
         stranger.start()
         group.run(2.0)
         for name in ("n0", "n1"):
-            assert group.hosts[name].raft.waiting() == {"n2": stranger.journal.incarnation.hex()}
-            assert not group.hosts[name].raft._members.counts("n2")
+            assert group.hosts[name].raft.rejoining_stores() == {"n2": stranger.journal.incarnation.hex()}
+            assert not group.hosts[name].raft._members.has_accepted_store("n2")
 
 
 def test_each_new_store_needs_an_acceptance_which_outlasts_restarts(group: Cluster, leader: OurHost) -> None:
@@ -159,7 +159,7 @@ def test_each_new_store_needs_an_acceptance_which_outlasts_restarts(group: Clust
         host.start()
     group.elected()
     assert not wiped.raft.rejoining
-    assert leader.raft._members.counts(wiped.name)
+    assert leader.raft._members.has_accepted_store(wiped.name)
 
 
 def test_a_wiped_node_cannot_rejoin_while_another_node_is_down(group: Cluster, leader: OurHost) -> None:
@@ -192,13 +192,13 @@ def test_an_unknown_store_gets_entries_and_does_not_count(group: Cluster, leader
     group.run(0.2)
     assert leader.is_leader(), "it has not noticed yet"
     with pytest.raises(NoQuorum):
-        group.wait(leader.raft.reads.confirm(leader.clock.monotonic() + 0.3))
+        group.wait(leader.raft.reads.confirm_leadership(leader.clock.monotonic() + 0.3))
     leader.propose(b"w", at_once=True)
     group.run(10.0)
     assert b"w" not in group.acknowledged()
     assert group.leader() is None
-    assert not leader.raft.quorum_heard()
-    assert leader.raft.waiting() == {}, "nothing to accept: it may have promised already"
+    assert not leader.raft.has_quorum_contact()
+    assert leader.raft.rejoining_stores() == {}, "nothing to accept: it may have promised already"
 
 
 @pytest.mark.parametrize(
@@ -224,7 +224,7 @@ def test_known_store_identities_survive_a_power_cut(links: list[tuple[str, str]]
         group.heal()
         group.run(0.5)
         assert n0.links == {"n2"}
-        assert not n0.raft._members.counts("n2")
+        assert not n0.raft._members.has_accepted_store("n2")
 
 
 def test_a_replaced_node_stops_when_it_learns_of_its_replacement(group: Cluster, leader: OurHost) -> None:
@@ -240,14 +240,14 @@ def test_an_older_state_does_not_bring_an_earlier_store_back(group: Cluster, loo
     replaced = group.others(group.settled())[0]
     for _ in range(2):
         replaced.lose_disk()
-        group.run_until(lambda: bool(group.elected().raft.waiting()))
+        group.run_until(lambda: bool(group.elected().raft.rejoining_stores()))
         accept(group, replaced)
     for body in (b"x", b"y"):
         group.elected().propose(body)
         group.run(0.5)
     host = [replaced, *group.others(replaced)][looks_back]
     host.kill()
-    older = Batch()
+    older = KeyValueBatch()
     older.delete(Family.META, APPLIED)
     older.delete_range(Family.HEAD, b"", b"\xff" * 9)
     host.kv.write(older, sync=True)
@@ -261,7 +261,7 @@ def test_an_older_state_does_not_bring_an_earlier_store_back(group: Cluster, loo
 def test_a_rejoining_node_confirms_no_read_and_gives_no_pre_vote(group: Cluster, leader: OurHost) -> None:
     wiped = group.others(leader)[0]
     wiped.lose_disk()
-    group.run_until(lambda: bool(leader.raft.waiting()))
+    group.run_until(lambda: bool(leader.raft.rejoining_stores()))
     group.run(0.5)
     term = leader.term()
     said: list[str] = []
@@ -270,8 +270,8 @@ def test_a_rejoining_node_confirms_no_read_and_gives_no_pre_vote(group: Cluster,
         said.append(message["type"])
         return True
 
-    wiped.raft._guard._raw = wiped.raft.reads._raw = note
-    wiped.transport.raw = note  # type: ignore[method-assign]
+    wiped.raft._guard._send_raw = wiped.raft.reads._send_raw = note
+    wiped.transport.send_raw = note  # type: ignore[method-assign]
     for message in (
         {"type": "ri", "id": 1, "t": term},
         {"type": "pv", "r": 1, "t": term + 9, "li": 99, "lt": term + 9},
@@ -388,7 +388,7 @@ def test_a_restored_node_that_does_not_stop_is_disconnected(
     for number in range(10):
         leader.propose(b"p%d" % number)
         group.run(0.1)
-    monkeypatch.setattr(Journal, "must_hold", lambda self, incarnation, sequence: None)
+    monkeypatch.setattr(Journal, "check_not_rolled_back", lambda self, incarnation, sequence: None)
     put_back(victim)
     victim.start()
     group.run(3.0)
@@ -405,11 +405,13 @@ def test_an_outdated_greeting_of_a_restarted_node_is_only_repeated(group: Cluste
     group.run_until(lambda: peer.name in leader.links)
     outdated = peer.raft.local_hello()
     leader.propose(b"x")
-    group.run_until(lambda: leader.raft._members.lost(peer.name, outdated.incarnation, outdated.barrier_seq) > 0)
+    group.run_until(
+        lambda: leader.raft._members.count_lost_batches(peer.name, outdated.incarnation, outdated.barrier_seq) > 0
+    )
     refusal = leader.raft.on_hello(peer.name, outdated)
     assert refusal is not None and "must greet again" in refusal and "lost" not in refusal
     assert leader.raft.on_hello(peer.name, peer.raft.local_hello()) is None
-    assert peer.alive and leader.raft._members.counts(peer.name)
+    assert peer.alive and leader.raft._members.has_accepted_store(peer.name)
 
 
 def test_an_acknowledgement_older_than_the_last_one_ends_the_link(group: Cluster, leader: OurHost) -> None:
@@ -435,7 +437,9 @@ def test_a_late_answer_does_not_end_the_link_if_others_report_newer_entries() ->
         group.elect(c)
         c.propose(b"y")
         group.run(0.2)
-        assert a.raft._members.lost(b.name, b.journal.incarnation.hex(), answered) > 0, "the news is there"
+        assert a.raft._members.count_lost_batches(b.name, b.journal.incarnation.hex(), answered) > 0, (
+            "the news is there"
+        )
         group.release(b.name, a.name)
         group.run(0.05)
         assert not a.raft.refused and b.name in a.links

@@ -1,4 +1,4 @@
-"""Compares a follower's log with the Raft paper: `without_known_entries` plus the library must match Figure 2."""
+"""Compares a follower's log with the Raft paper: `strip_known_entries` plus the library must match Figure 2."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ def alone_with_its_leader(group: Cluster) -> tuple[OurHost, list[dict[str, Any]]
         sent.append(message)
         return True
 
-    setattr(follower.transport, "raw", collect)  # noqa: B010
+    setattr(follower.transport, "send_raw", collect)  # noqa: B010
     return follower, sent
 
 

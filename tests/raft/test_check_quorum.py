@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.raft.driver import Fate, NotLeader, Role
+from cluster.raft.driver import CommitResult, NotLeader, Role
 from tests.helpers.raft_group import QUICK, Cluster, OurHost
 
 
@@ -41,12 +41,12 @@ def test_a_leader_that_can_only_send_is_replaced_and_acknowledges_nothing() -> N
         old = group.settled()
         group.deafen(old)
         old.propose(b"in doubt")
-        reading = group.loop.create_task(old.raft.reads.confirm(old.clock.monotonic() + 5.0))
+        reading = group.loop.create_task(old.raft.reads.confirm_leadership(old.clock.monotonic() + 5.0))
         group.run_until(lambda: any(host.is_leader() for host in group.others(old)), 5.0)
         assert not old.is_leader()
         assert reading.done()
         assert isinstance(reading.exception(), NotLeader)
-        assert group.fates.get(b"in doubt") is not Fate.COMMITTED
+        assert group.fates.get(b"in doubt") is not CommitResult.COMMITTED
         new = group.settled()
         new.propose(b"after")
         group.run_until(lambda: b"after" in group.acknowledged())

@@ -8,10 +8,10 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.raft import driver
-from cluster.raft.driver import Fate, Role
-from cluster.raft.interfaces import Done
+from cluster.raft.driver import CommitResult, Role
+from cluster.raft.interfaces import ProposalCallback
 from cluster.runtime.exits import ExitCode
-from cluster.storage.kv import Batch, Family
+from cluster.storage.kv import Family, KeyValueBatch
 from tests.helpers.raft_group import APPLIED, IDENTITY, QUICK, STAMP, Cluster, OurHost
 
 SECOND_US = 1_000_000
@@ -23,7 +23,7 @@ def stamps_of(host: OurHost) -> list[int]:
 
 def claim_applied(host: OurHost, index: int) -> None:
     """Change the state of a stopped node so that it claims to hold the entries up to `index`."""
-    batch = Batch()
+    batch = KeyValueBatch()
     batch.put(Family.META, APPLIED, index.to_bytes(8))
     host.kv.write(batch, sync=True)
 
@@ -32,7 +32,7 @@ def note_positions(host: OurHost, positions: list[tuple[int, int | None]]) -> No
     """Record, each time this node is asked for an entry, its term as leader and the term of its last applied entry."""
     next_entry = host.machine.next_entry
 
-    def asked(term: int, stamp: int) -> tuple[bytes, Done] | None:
+    def asked(term: int, stamp: int) -> tuple[bytes, ProposalCallback] | None:
         positions.append((term, host.journal.term_at(host.machine.applied)))
         return next_entry(term, stamp)
 
@@ -70,7 +70,7 @@ def test_an_entry_overwritten_by_the_next_leader_is_refused(group: Cluster) -> N
     group.run(0.5)
     group.heal()
     group.run(2.0)
-    assert group.fates == {b"ghost": Fate.REFUSED, b"w": Fate.COMMITTED}
+    assert group.fates == {b"ghost": CommitResult.REFUSED, b"w": CommitResult.COMMITTED}
 
 
 def test_an_entry_kept_by_the_next_leader_is_committed(group: Cluster, leader: OurHost) -> None:
@@ -79,14 +79,14 @@ def test_an_entry_kept_by_the_next_leader_is_committed(group: Cluster, leader: O
     group.run_until(lambda: any(host.is_leader() for host in group.others(leader)))
     group.heal()
     group.run(2.0)
-    assert group.fates == {b"w": Fate.COMMITTED}
+    assert group.fates == {b"w": CommitResult.COMMITTED}
 
 
 def test_a_proposal_in_flight_when_the_node_stops_is_unknown(group: Cluster, leader: OurHost) -> None:
     group.isolate(leader)
     leader.propose(b"w", at_once=True)
     group.wait(leader.raft.stop())
-    assert group.fates == {b"w": Fate.UNKNOWN}
+    assert group.fates == {b"w": CommitResult.UNKNOWN}
 
 
 def test_one_entry_at_a_time_waits_for_a_commit(group: Cluster, leader: OurHost) -> None:
@@ -155,7 +155,7 @@ def test_a_long_replay_pauses_for_other_tasks() -> None:
         group.loop.call_soon(lambda: seen.append(alone.machine.applied))
         group.run(0.0)
         assert seen == [driver.REPLAY_ENTRIES]
-        alone.run(alone.raft.kick)  # somebody asks for a read meanwhile
+        alone.run(alone.raft.request_tick)  # somebody asks for a read meanwhile
         group.run_until(lambda: alone.machine.applied >= 200)
 
 
@@ -310,7 +310,7 @@ def test_followers_refuse_a_new_entry_stamped_far_ahead_of_their_clocks(group: C
     successor.propose(b"now")
     group.run(0.5)
     assert successor.state() == [b"now"]
-    assert group.fates[b"from the future"] is Fate.REFUSED
+    assert group.fates[b"from the future"] is CommitResult.REFUSED
 
 
 def test_a_follower_with_a_slow_clock_only_delays_its_own_newest_entries() -> None:
@@ -373,10 +373,10 @@ def test_peers_and_quorum_as_the_leader_sees_them(group: Cluster, leader: OurHos
     assert (here.reachable, here.match_index, here.lag, here.counts) == (True, leader.raft.last_index, 0, True)
     assert not seen[gone.name].reachable
     assert (seen[gone.name].last_contact_ms or 0) > 1000
-    assert leader.raft.quorum_heard()
+    assert leader.raft.has_quorum_contact()
     present.kill()
     group.run(2.0)
-    assert not leader.raft.quorum_heard()
+    assert not leader.raft.has_quorum_contact()
 
 
 def test_a_hello_of_another_cluster_or_configuration_is_refused(group: Cluster) -> None:
@@ -394,7 +394,7 @@ def test_a_hello_of_another_cluster_or_configuration_is_refused(group: Cluster) 
 def test_nothing_runs_after_stop(group: Cluster, leader: OurHost) -> None:
     group.wait(leader.raft.stop())
     sent = group.messages
-    leader.raft.kick()
+    leader.raft.request_tick()
     group.run(0.01)
     assert leader.journal.durable_index == leader.journal.last_index
     assert group.messages >= sent

@@ -11,7 +11,7 @@ from functools import partial
 
 import pytest
 
-from cluster.raft.driver import Fate
+from cluster.raft.driver import CommitResult
 from cluster.raft.journal import decode_meta
 from cluster.storage.kv import Family
 from tests.helpers.raft_group import REJOINED, Cluster, OurHost
@@ -72,7 +72,7 @@ def rejoining(host: OurHost) -> bool:
 def accept(leader: OurHost | None) -> None:
     """Accept new stores that are waiting, as an admin does."""
     if leader is not None:
-        for name, incarnation in leader.raft.waiting().items():
+        for name, incarnation in leader.raft.rejoining_stores().items():
             leader.propose(REJOINED + f"{name} {incarnation}".encode())
 
 
@@ -148,7 +148,7 @@ def test_every_acknowledged_proposal_is_kept(seed: int, nodes: int, trouble: str
         assert group.divergences == []
         assert all(state == states[0] for state in states)
         assert group.acknowledged() <= set(states[0])
-        refused = {body for body, fate in group.fates.items() if fate is Fate.REFUSED and body[:1] == b"p"}
+        refused = {body for body, fate in group.fates.items() if fate is CommitResult.REFUSED and body[:1] == b"p"}
         assert not refused & set(states[0])
         assert len(group.acknowledged()) > proposed * least
         assert any(host.stores > 1 for host in group.hosts.values()) is (trouble == "lost disks")

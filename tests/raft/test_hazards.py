@@ -164,7 +164,7 @@ def test_a_callback_that_raises_does_not_apply_its_entry_twice(group: Cluster, l
         raise RuntimeError("a bug in the caller")
 
     leader.machine.queue.append((b"once", raise_once))
-    leader.raft.kick()
+    leader.raft.request_tick()
     group.run(1.0)
     assert leader.stopped and leader.stopped.code is ExitCode.BUG
     leader.start()

@@ -10,12 +10,12 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from cluster.raft import journal as under_test
-from cluster.raft.journal import SLICE_BYTES, SLICE_ENTRIES, Entry, Journal
+from cluster.raft.journal import SLICE_BYTES, SLICE_ENTRIES, Journal, RaftEntry
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode, Stopped
 from cluster.runtime.randomness import SeededEntropy
-from cluster.storage.kv import Batch, Delete, Family, MemoryKeyValue, Put
-from cluster.storage.sync_marker import Mark, MemoryWitness
+from cluster.storage.kv import Delete, Family, KeyValueBatch, MemoryKeyValue, Put
+from cluster.storage.sync_marker import MemoryWitness, SyncMark
 from swoosh.errors import Corrupt
 from tests.helpers.store_history import overwrite
 
@@ -43,7 +43,7 @@ class Disk:
         self.kv.crash(SeededEntropy(seed).random())
 
 
-def entries_of(journal: Journal) -> list[Entry]:
+def entries_of(journal: Journal) -> list[RaftEntry]:
     return (
         [journal.entry(index) for index in range(journal.first_index, journal.last_index + 1)] if len(journal) else []
     )
@@ -110,7 +110,7 @@ def test_each_start_counts_a_boot_and_each_barrier_with_a_promise_a_batch(disk: 
     assert journal.sequence == 1, "nothing is promised, nothing to count"
     journal.setCurrentTerm(1, None)
     assert journal.sequence == 2
-    assert disk.witness.read() == Mark(b"0123456789abcdef", 2)
+    assert disk.witness.read() == SyncMark(b"0123456789abcdef", 2)
     assert disk.open().boots == 2
 
 
@@ -203,7 +203,7 @@ def test_a_slice_reads_no_more_than_it_returns(disk: Disk, monkeypatch: pytest.M
         journal.add(bytes(SLICE_BYTES // 4), index, 1)
     journal.barrier()
 
-    def counted(key: bytes, row: bytes) -> Entry:
+    def counted(key: bytes, row: bytes) -> RaftEntry:
         read.append(len(row))
         return decode(key, row)
 
@@ -240,8 +240,8 @@ def test_the_journal_behaves_like_a_list_and_keeps_synced_entries_after_a_crash(
     """Compares the journal with two lists: the log, and the log at the last barrier."""
     disk = Disk()
     journal = disk.open(memory_entries=4)
-    log: list[Entry] = []
-    durable: list[Entry] = []
+    log: list[RaftEntry] = []
+    durable: list[RaftEntry] = []
     commit, term = 0, 1
     for step, number in steps:
         match step:
@@ -317,10 +317,10 @@ def test_the_size_of_the_log_follows_every_change(disk: Disk) -> None:
     journal.add(b"\0" + bytes(100), 35, 2)
     journal.barrier()
     assert journal.size == sum(len(command) for command, _, _ in entries_of(journal)) == disk.open().size
-    assert journal.first_within(101) == 35
-    assert journal.first_within(0) == 35, "the last entry stays in any case"
-    assert journal.first_within(101 + 2 * 3) == 33
-    assert journal.first_within(1 << 30) == 11
+    assert journal.first_index_within_size(101) == 35
+    assert journal.first_index_within_size(0) == 35, "the last entry stays in any case"
+    assert journal.first_index_within_size(101 + 2 * 3) == 33
+    assert journal.first_index_within_size(1 << 30) == 11
 
 
 # --- a store that came from a peer ------------------------------------------------------------------------------------
@@ -331,7 +331,7 @@ def checkpoint(last: int, *, term: int = 1, vote: str = "n1") -> MemoryKeyValue:
     disk = Disk()
     journal = filled(last, disk)
     journal.setCurrentTerm(9, vote)
-    batch = Batch()
+    batch = KeyValueBatch()
     batch.put(Family.META, b"applied", b"position")
     batch.put(Family.META, b"of the peer", b"x")
     batch.put(Family.HEAD, b"p", b"state")
@@ -344,7 +344,7 @@ def checkpoint(last: int, *, term: int = 1, vote: str = "n1") -> MemoryKeyValue:
 def moved(journal: Journal, index: int, *, from_last: int | None = None) -> Journal:
     kv = checkpoint(from_last or index)
     journal.move_into(kv, index, 1)
-    return Journal.examine(kv, journal._witness, cluster_id="c", node="n0")
+    return Journal.open_read_only(kv, journal._witness, cluster_id="c", node="n0")
 
 
 def test_a_node_keeps_its_own_term_and_vote_when_it_installs_a_checkpoint(disk: Disk) -> None:
@@ -366,8 +366,8 @@ def test_a_node_keeps_its_own_term_and_vote_when_it_installs_a_checkpoint(disk: 
     assert not list(kv.iterate(Family.SNAPSHOT))
 
 
-def _own_note() -> Batch:
-    batch = Batch()
+def _own_note() -> KeyValueBatch:
+    batch = KeyValueBatch()
     batch.put(Family.META, b"of this node", b"y")
     return batch
 
@@ -385,7 +385,7 @@ def test_a_newer_term_of_a_checkpoint_is_adopted_without_its_vote(disk: Disk) ->
     theirs.barrier()
     journal = disk.open()
     journal.move_into(kv.kv, 2, 7)
-    after = Journal.examine(kv.kv, disk.witness, cluster_id="c", node="n0")
+    after = Journal.open_read_only(kv.kv, disk.witness, cluster_id="c", node="n0")
     assert (after.getCurrentTerm(), after.getVotedForNodeId()) == (7, None)
 
 

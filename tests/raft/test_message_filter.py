@@ -11,7 +11,7 @@ import pytest
 
 from cluster.raft import pysyncobj_internals, wire
 from cluster.raft.driver import Role
-from cluster.raft.elections import Permission
+from cluster.raft.elections import CampaignPermission
 from cluster.raft.replica import Replica
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
@@ -32,7 +32,7 @@ def test_a_pickle_is_never_loaded(tmp_path: Path) -> None:
             message = append(follower.term()) | {"transmission": part, "data": chunk}
             del message["entries"]
             with pytest.raises(wire.WireError):
-                wire.check(message)
+                wire.check_message(message)
             follower.raft.on_message(leader.name, message)  # as if the decoder had accepted it
         assert follower.raft.refused["append_entries"] == 2
         assert follower.log() == log
@@ -46,7 +46,7 @@ def test_a_pickle_is_never_loaded(tmp_path: Path) -> None:
 def test_a_peer_cannot_inject_a_command(group: Cluster, leader: OurHost, follower: OurHost, kind: str) -> None:
     message = {"type": kind, "command": b"\0injected", "request_id": 1, "log_idx": 9, "log_term": 1}
     with pytest.raises(wire.WireError):
-        wire.check(message)
+        wire.check_message(message)
     leader.raft.on_message(follower.name, message)
     group.run(1.0)
     assert not any(b"injected" in command for command, _, _ in leader.log())
@@ -137,7 +137,7 @@ def test_a_follower_restored_from_an_older_disk_does_not_count(believes: bool, m
     """Five nodes. A follower acknowledges five entries, then its machine is restored from an older image, including the
     witness. The leader must stop counting the lost copies. With the check turned off, it acknowledges these entries."""
     if believes:
-        monkeypatch.setattr(Replica, "forget", lambda self, peer: self._flights.pop(peer, None))
+        monkeypatch.setattr(Replica, "reset_peer_progress", lambda self, peer: self._flights.pop(peer, None))
     with Cluster(31, nodes=5, timing=CALM, latency=QUICK) as group:
         group.run(0.5)
         leader, follower, third = (group.hosts[name] for name in ("n0", "n1", "n2"))
@@ -210,7 +210,7 @@ def test_only_the_leader_may_ask_a_node_to_campaign(group: Cluster, leader: OurH
     term = group.highest_term()
     follower.raft.on_message(other.name, {"type": "timeout_now", "term": term})
     follower.raft.on_message(leader.name, {"type": "timeout_now", "term": term - 1})
-    assert follower.raft._guard.elections.permission is Permission.NONE
+    assert follower.raft._guard.elections.permission is CampaignPermission.NONE
     group.run(1.0)
     assert group.leader() is leader
     assert group.highest_term() == term
@@ -327,7 +327,7 @@ def test_messages_in_flight_from_an_earlier_term_do_not_delay_a_new_leader() -> 
         group.hold(follower.name, leader.name)
         leader.propose(b"x")
         group.run(0.2)
-        assert leader.raft._core._flight(follower.name) is not None
+        assert leader.raft._core._get_append_in_flight(follower.name) is not None
         group.elect(other)
         group.elect(leader)
         assert follower.journal.last_term == leader.term(), "the new term's no-op has arrived"
@@ -352,4 +352,6 @@ def test_the_library_cannot_forward_a_command(group: Cluster, follower: OurHost)
 
 def test_every_send_of_the_core_passes_the_guard(group: Cluster, follower: OurHost) -> None:
     with exits.raised(), pytest.raises(exits.Stopped):
-        follower.transport.send(follower.raft._core.member(group.elected().name), {"type": "apply_command_response"})
+        follower.transport.send(
+            follower.raft._core.library_node(group.elected().name), {"type": "apply_command_response"}
+        )

@@ -22,7 +22,7 @@ def test_a_read_sees_everything_acknowledged_before_it(group: Cluster, leader: O
     for number in range(20):
         leader.propose(b"w%d" % number)
         group.run_until(lambda number=number: b"w%d" % number in group.acknowledged())  # type: ignore[misc]
-        index = group.wait(leader.raft.reads.confirm(soon(leader)))
+        index = group.wait(leader.raft.reads.confirm_leadership(soon(leader)))
         assert leader.machine.applied >= index
         assert leader.state()[-1] == b"w%d" % number
 
@@ -53,11 +53,11 @@ def test_reads_that_reach_a_follower_together_share_a_question_and_later_ones_do
         group.run(0.05)
     first, second = questions
     on_query(*first)
-    leader.raft.kick()
+    leader.raft.request_tick()
     group.run(0.05)
     assert [read.done() for read in waiting] == [True] * 5 + [False] * 5
     on_query(*second)
-    leader.raft.kick()
+    leader.raft.request_tick()
     group.run(0.05)
     assert all(read.result() == leader.raft.commit_index for read in waiting)
 
@@ -67,9 +67,9 @@ def test_an_isolated_leader_answers_no_reads(group: Cluster, leader: OurHost) ->
     group.isolate(leader)
     assert leader.is_leader()
     with pytest.raises(NoQuorum):
-        group.wait(leader.raft.reads.confirm(soon(leader, 0.3)))
+        group.wait(leader.raft.reads.confirm_leadership(soon(leader, 0.3)))
     with pytest.raises(NotLeader):
-        group.wait(leader.raft.reads.confirm(soon(leader, 5.0)))
+        group.wait(leader.raft.reads.confirm_leadership(soon(leader, 5.0)))
 
 
 def test_a_question_is_not_answered_on_the_next_link(group: Cluster, leader: OurHost) -> None:
@@ -93,27 +93,27 @@ def test_a_follower_refuses_to_confirm_a_read_and_names_the_leader(
     group: Cluster, leader: OurHost, follower: OurHost
 ) -> None:
     with pytest.raises(NotLeader, match=leader.name):
-        group.wait(follower.raft.reads.confirm(soon(follower)))
+        group.wait(follower.raft.reads.confirm_leadership(soon(follower)))
 
 
 def test_reads_that_arrive_during_a_round_share_the_next_one() -> None:
     with Cluster(5, latency=(0.005, 0.005)) as group:
         leader = group.settled()
         questions: list[int] = []
-        raw = leader.transport.raw
+        raw = leader.transport.send_raw
 
         def count(peer_id: str, message: dict[str, Any]) -> bool:
             if message["type"] == "ri":
                 questions.append(message["id"])
             return raw(peer_id, message)
 
-        leader.raft.reads._raw = count
+        leader.raft.reads._send_raw = count
 
         async def readers() -> list[int]:
             reads: list[Coroutine[Any, Any, int]] = []
             waiting = []
             for _ in range(100):
-                reads.append(leader.raft.reads.confirm(soon(leader)))
+                reads.append(leader.raft.reads.confirm_leadership(soon(leader)))
                 waiting.append(asyncio.ensure_future(reads[-1]))
                 await asyncio.sleep(0.0002)
             return await asyncio.gather(*waiting)
@@ -125,9 +125,9 @@ def test_reads_that_arrive_during_a_round_share_the_next_one() -> None:
 def test_a_read_never_joins_a_round_that_began_before_it(group: Cluster, leader: OurHost) -> None:
     """The members may have confirmed that round before another write was acknowledged."""
     group.deafen(leader)
-    early = group.loop.create_task(leader.raft.reads.confirm(soon(leader)))
+    early = group.loop.create_task(leader.raft.reads.confirm_leadership(soon(leader)))
     group.run(0.02)
-    late = group.loop.create_task(leader.raft.reads.confirm(soon(leader)))
+    late = group.loop.create_task(leader.raft.reads.confirm_leadership(soon(leader)))
     group.run(0.02)
     reads = leader.raft.reads
     assert reads._round is not None and len(reads._round.reads) == 1
@@ -150,7 +150,7 @@ def test_a_new_leader_waits_for_an_entry_of_its_own_term() -> None:
         group.wait(leader.raft.transfer_leadership(first.name))
         group.run_until(first.is_leader, 1.0)
         group.deafen(first)  # its no-op cannot be acknowledged, its round could be confirmed
-        read = group.loop.create_task(first.raft.reads.confirm(soon(first, 0.4)))
+        read = group.loop.create_task(first.raft.reads.confirm_leadership(soon(first, 0.4)))
         group.run(0.05)
         assert first.raft.reads._round is None, "no round before the no-op is committed"
         for peer in (leader, second):
@@ -167,7 +167,7 @@ def test_a_member_in_a_newer_term_does_not_confirm_an_older_leader(group: Cluste
         answers.append(message)
         return True
 
-    member.raft.reads._raw = collect
+    member.raft.reads._send_raw = collect
     for term in (member.term() - 1, member.term(), member.term() + 1):
         member.raft.on_message(leader.name, {"type": "ri", "id": 1, "t": term})
     assert [answer["t"] for answer in answers] == [member.term()]
@@ -179,7 +179,7 @@ def test_a_group_of_one_confirms_itself() -> None:
         alone.propose(b"w")
         group.run(0.1)
         assert alone.state() == [b"w"]
-        assert group.wait(alone.raft.reads.confirm(soon(alone))) == alone.raft.commit_index
+        assert group.wait(alone.raft.reads.confirm_leadership(soon(alone))) == alone.raft.commit_index
         assert group.wait(alone.raft.reads.catch_up(soon(alone))) == alone.raft.commit_index
 
 
@@ -194,7 +194,7 @@ def test_a_confirmed_read_waits_until_the_leader_has_applied_its_index(monkeypat
         assert alone.raft.commit_index < alone.raft.last_index, "appended, not committed"
 
         async def read() -> tuple[int, int]:
-            index = await alone.raft.reads.confirm(soon(alone))
+            index = await alone.raft.reads.confirm_leadership(soon(alone))
             return index, alone.machine.applied
 
         index, applied = group.wait(read())

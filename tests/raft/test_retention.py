@@ -10,7 +10,7 @@ import pytest
 
 from cluster.raft import retention
 from cluster.raft.journal import Journal
-from cluster.raft.retention import BEHIND_SECONDS, Keep, Retention
+from cluster.raft.retention import BEHIND_SECONDS, LogLimits, LogRetention
 from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock
 from cluster.storage.kv import MemoryKeyValue
@@ -58,17 +58,17 @@ class Desk:
             self.sent.append((peer, message))
             return True
 
-        self.retention = Retention(
+        self.retention = LogRetention(
             core,  # type: ignore[arg-type]
             self.journal,
-            raw=raw,
+            send_raw=raw,
             clock=self.clock,
-            keep=Keep(entries, size),
+            keep=LogLimits(entries, size),
             install=install,
         )
 
     def cut(self, behind: int = LAST, applied: int = LAST) -> int:
-        self.retention.cut(behind, applied)
+        self.retention.compact(behind, applied)
         return self.journal.first_index
 
 
@@ -89,10 +89,10 @@ def test_the_log_is_cut_behind_a_snapshot(entries: int, behind: int, applied: in
 
 def test_the_log_is_bounded_in_bytes_too() -> None:
     desk = Desk(entries=90, size=20 * SIZE)
-    assert desk.retention.is_full()
+    assert desk.retention.needs_snapshot()
     assert desk.cut() == LAST - 19
     desk.journal.add(b"\0" + bytes(SIZE - 1), LAST + 1, 3)
-    assert not desk.retention.is_full(), "a snapshot for one entry is not worth it"
+    assert not desk.retention.needs_snapshot(), "a snapshot for one entry is not worth it"
 
 
 def test_a_lease_keeps_the_log_until_its_peer_has_caught_up() -> None:
@@ -146,10 +146,10 @@ def test_a_peer_is_told_once_a_second_that_it_is_behind() -> None:
     desk = Desk()
     desk.cut()
     for _ in range(5):
-        desk.retention.tell("n2")
+        desk.retention.notify_behind("n2")
     assert desk.sent == [("n2", {"type": "behind", "t": 5, "first": LAST - 9, "first_term": 2})]
     desk.clock.advance(BEHIND_SECONDS)
-    desk.retention.tell("n2")
+    desk.retention.notify_behind("n2")
     assert len(desk.sent) == 2
 
 

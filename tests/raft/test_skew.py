@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from cluster.raft.skew import FRESH_SECONDS, Skew
+from cluster.raft.skew import FRESH_SECONDS, ClockSkew
 from cluster.runtime.clock import ManualClock
 
 LIMIT_US = 500_000
@@ -19,7 +19,7 @@ class Asker:
         self.clock = ManualClock()
         self.asked: list[dict[str, Any]] = []
         self.peers = [f"n{number}" for number in range(len(ahead_us))]
-        self.skew = Skew(peers=self.peers, raw=self.send, clock=self.clock, limit_us=LIMIT_US)
+        self.skew = ClockSkew(peers=self.peers, send_raw=self.send, clock=self.clock, limit_us=LIMIT_US)
         for peer, ahead in zip(self.peers, ahead_us, strict=True):
             self.ask(peer, ahead)
 
@@ -33,7 +33,7 @@ class Asker:
         self.clock.advance(there)
         wall_us = self.clock.wall_us() + ahead_us
         self.clock.advance(back)
-        self.skew.on_answer(peer, {"type": "clock_ok", "at": question["at"], "wall_us": wall_us})
+        self.skew.on_probe_response(peer, {"type": "clock_ok", "at": question["at"], "wall_us": wall_us})
 
 
 @pytest.mark.parametrize(
@@ -52,8 +52,8 @@ class Asker:
 )
 def test_the_skew_is_measured_from_the_nearest_median_clock(others: tuple[int, ...], from_median: int) -> None:
     skew = Asker(*others).skew
-    assert skew.from_median_us() == from_median
-    assert skew.is_off() is (abs(from_median) > LIMIT_US)
+    assert skew.offset_from_median_us() == from_median
+    assert skew.is_own_clock_off() is (abs(from_median) > LIMIT_US)
 
 
 @pytest.mark.parametrize(("there", "back"), [(1.2, 0.0), (0.0, 1.2), (0.6, 0.6)])
@@ -62,40 +62,40 @@ def test_a_slow_answer_does_not_make_a_good_clock_look_wrong(there: float, back:
     asker = Asker(0, 0)
     for peer in asker.peers:
         asker.ask(peer, 0, there=there, back=back)
-        assert not asker.skew.is_off()
-        assert not asker.skew.is_peer_off(peer)
-    assert asker.skew.from_median_us() == 0
+        assert not asker.skew.is_own_clock_off()
+        assert not asker.skew.is_peer_clock_off(peer)
+    assert asker.skew.offset_from_median_us() == 0
 
 
 def test_a_slow_answer_does_not_hide_a_clock_that_is_an_hour_off() -> None:
     asker = Asker(0, 0)
     for peer in asker.peers:
         asker.ask(peer, 3_600_000_000, there=0.3, back=0.1)
-    assert asker.skew.is_off()
+    assert asker.skew.is_own_clock_off()
 
 
 def test_samples_expire_and_are_removed_with_their_link() -> None:
     asker = Asker(0, 0)
-    assert asker.skew.is_known()
+    assert asker.skew.has_majority_samples()
     asker.clock.advance(FRESH_SECONDS + 0.1)
-    assert not asker.skew.is_known()
+    assert not asker.skew.has_majority_samples()
     asker.ask("n0", 0)
-    assert asker.skew.is_known(), "one of two peers and the node itself are a majority"
+    assert asker.skew.has_majority_samples(), "one of two peers and the node itself are a majority"
     asker.skew.forget("n0")
-    assert not asker.skew.is_known()
+    assert not asker.skew.has_majority_samples()
 
 
 def test_a_group_of_one_always_trusts_its_clock() -> None:
-    assert Asker().skew.is_known()
+    assert Asker().skew.has_majority_samples()
 
 
 def test_the_clock_of_a_peer_is_compared_with_the_same_median() -> None:
     skew = Asker(0, 900_000).skew
-    assert not skew.is_peer_off("n0")
-    assert skew.is_peer_off("n1")
-    assert not skew.is_peer_off("stranger")
+    assert not skew.is_peer_clock_off("n0")
+    assert skew.is_peer_clock_off("n1")
+    assert not skew.is_peer_clock_off("stranger")
 
 
 def test_of_two_clocks_that_differ_neither_counts_as_wrong() -> None:
     skew = Asker(-3_600_000_000).skew
-    assert not skew.is_off() and not skew.is_peer_off("n0")
+    assert not skew.is_own_clock_off() and not skew.is_peer_clock_off("n0")

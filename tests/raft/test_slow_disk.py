@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from cluster.raft import slow_disk
-from cluster.raft.driver import Fate, Role
+from cluster.raft.driver import CommitResult, Role
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import Family
 from tests.helpers.raft_group import APPLIED, QUICK, Cluster, OurHost
@@ -121,7 +121,7 @@ def test_a_leader_that_cannot_write_stops_sending_and_is_replaced() -> None:
         group.run(5.0)
         assert (old.raft.role, old.raft.stalled_s) == (Role.FOLLOWER, None)
         assert {tuple(host.state()) for host in group.hosts.values()} == {(b"in doubt", b"by the new one")}
-        assert group.fates[b"in doubt"] in (Fate.COMMITTED, Fate.UNKNOWN)
+        assert group.fates[b"in doubt"] in (CommitResult.COMMITTED, CommitResult.UNKNOWN)
 
 
 def test_no_entry_is_applied_during_a_write(group: Cluster, leader: OurHost) -> None:
@@ -157,7 +157,7 @@ def test_a_leader_refuses_linearizable_reads_during_a_slow_sync(group: Cluster, 
     leader.sync_seconds = once(0.4)
     leader.propose(b"w")
     group.run_until(lambda: leader.raft.stalled_s is not None)
-    reading = group.loop.create_task(leader.raft.reads.confirm(leader.clock.monotonic() + 5.0))
+    reading = group.loop.create_task(leader.raft.reads.confirm_leadership(leader.clock.monotonic() + 5.0))
     group.run(0.2)
     assert not reading.done()
     group.run_until(reading.done)
@@ -249,7 +249,7 @@ def test_a_failed_sync_is_never_tried_again(group: Cluster, leader: OurHost, sec
     assert leader.stopped is not None and leader.stopped.code is ExitCode.DISK
     assert syncs == 1
     assert b"w" not in group.acknowledged()
-    assert int.from_bytes(leader.kv.durable.last(Family.LOG) or b"") == durable
+    assert int.from_bytes(leader.kv.durable.last_key(Family.LOG) or b"") == durable
     successor = group.settled()
     successor.propose(b"x")
     group.run_until(lambda: b"x" in group.acknowledged())

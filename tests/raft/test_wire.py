@@ -11,17 +11,17 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from cluster.raft import wire
-from cluster.raft.wire import Message, WireError
+from cluster.raft.wire import RaftMessage, WireError
 from tests.helpers.peer_members import hello
 from tests.raft.messages import FORBIDDEN, SENTENCES, document
 
 
-def name_of(sentence: Message) -> str:
+def name_of(sentence: RaftMessage) -> str:
     return str(sentence["type"])
 
 
 @pytest.mark.parametrize("sentence", SENTENCES, ids=name_of)
-def test_every_message_is_decoded_as_it_was_encoded(sentence: Message) -> None:
+def test_every_message_is_decoded_as_it_was_encoded(sentence: RaftMessage) -> None:
     (frame,) = feed(wire.encode(sentence), limit=wire.FRAME_BYTES_MAX)
     assert wire.decode(frame) == sentence
 
@@ -31,9 +31,9 @@ def test_there_is_an_example_of_every_message() -> None:
 
 
 @pytest.mark.parametrize("message", FORBIDDEN.values(), ids=FORBIDDEN.keys())
-def test_forbidden_messages_are_refused(message: Message) -> None:
+def test_forbidden_messages_are_refused(message: RaftMessage) -> None:
     with pytest.raises(WireError):
-        wire.check(message)
+        wire.check_message(message)
     with pytest.raises(WireError):
         wire.decode(document(message))
 
@@ -51,7 +51,7 @@ def test_a_refusal_names_type_key_and_rule_and_shortens_the_value() -> None:
     with pytest.raises(
         WireError, match=r"^request_vote\.term: 'x+\.\.\.x+' is not an integer in 0\.\.281474976710655$"
     ):
-        wire.check(SENTENCES[0] | {"term": "x" * 1_000_000})
+        wire.check_message(SENTENCES[0] | {"term": "x" * 1_000_000})
 
 
 # --- anything at all --------------------------------------------------------------------------------------------------
@@ -82,29 +82,29 @@ def passes_or_is_refused(judge: Any, subject: Any) -> None:
     except WireError:
         return
     assert message["type"] in wire.MESSAGES
-    assert wire.check(message) is message
+    assert wire.check_message(message) is message
 
 
 @pytest.mark.extended
 @given(values)
 def test_check_refuses_any_value_or_returns_a_message(value: object) -> None:
-    passes_or_is_refused(wire.check, value)
+    passes_or_is_refused(wire.check_message, value)
 
 
 @given(st.sampled_from(SENTENCES), st.data())
-def test_check_survives_a_message_with_one_change(sentence: Message, data: st.DataObject) -> None:
+def test_check_survives_a_message_with_one_change(sentence: RaftMessage, data: st.DataObject) -> None:
     changed = dict(sentence)
     key = data.draw(st.sampled_from([*sentence, "serialized", "transmission", "extra"]))
     if data.draw(st.booleans()):
         changed[key] = data.draw(values)
     else:
         changed.pop(key, None)
-    passes_or_is_refused(wire.check, changed)
+    passes_or_is_refused(wire.check_message, changed)
 
 
 @given(st.lists(st.tuples(scalars, scalars, scalars), max_size=4))
 def test_check_survives_any_entries(entries: list[tuple[object, object, object]]) -> None:
-    passes_or_is_refused(wire.check, SENTENCES[2] | {"entries": tuple(entries)})
+    passes_or_is_refused(wire.check_message, SENTENCES[2] | {"entries": tuple(entries)})
 
 
 @given(st.binary(max_size=200))

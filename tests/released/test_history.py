@@ -11,8 +11,8 @@ import pytest
 
 from cluster.config import packaged_chart
 from cluster.integrity import earlier_state
-from cluster.integrity.earlier_state import Earlier, Question
-from cluster.storage.history import Mark
+from cluster.integrity.earlier_state import PastStateQuery, ReconstructedState
+from cluster.storage.history import LogMark
 from swoosh import state
 from tests.helpers.archives import unpack
 
@@ -28,8 +28,8 @@ HASHES = {
 def test_a_kept_history_leads_to_the_same_states(tmp_path: Path, entry: int) -> None:
     with tarfile.open(SAMPLE) as archive:
         unpack(archive, tmp_path)
-    question = Question(str(tmp_path / "history"), CLUSTER_ID, "apollo", Mark(entry, 1 << 60))
+    question = PastStateQuery(str(tmp_path / "history"), CLUSTER_ID, "apollo", LogMark(entry, 1 << 60))
     nothing = msgspec.msgpack.encode([])
-    found = earlier_state.answer(question, iter([nothing, nothing]), io.BytesIO(), packaged_chart())
-    assert isinstance(found, Earlier), found
+    found = earlier_state.answer_query(question, iter([nothing, nothing]), io.BytesIO(), packaged_chart())
+    assert isinstance(found, ReconstructedState), found
     assert state.stored_head(found.rows[0][1] or b"").state_hash == HASHES[entry]

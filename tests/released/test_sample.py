@@ -65,10 +65,10 @@ def test_the_log_replays_to_the_hashes_of_its_time(sample: Sample) -> None:
     """The whole state at each index that was noted, and every project at the last."""
     answered, accepted = sample.answered, set[str]()
     with opened(sample.home / "node-1") as kv:
-        found = stored.subject(kv, packaged_chart())
+        found = stored.open_for_check(kv, packaged_chart())
         source = MemorySource(genesis.initial_projects(found.genesis, found.chart), Position(0, 0, 0))
         machine = Machine(found.chart, found.cluster_id, source)
-        for index, term, data in stored.log(kv, 1, answered["index"]):
+        for index, term, data in stored.read_log(kv, 1, answered["index"]):
             applied = machine.apply(index, term, data)
             source.commit(applied)
             accepted.update(record.transition_name for record, _ in applied.records)
@@ -101,7 +101,7 @@ def test_a_chart_with_other_words_replays_the_log(sample: Sample) -> None:
     """What explains a transition decides nothing, so a reworded chart is still the one that the log names."""
     text = re.sub(r"why: .*", "why: Said in other words.", Path("swoosh/charts/1.yaml").read_text(encoding="utf-8"))
     with opened(sample.home / "node-1") as kv:
-        report = verify.examine_replay(kv, load_chart(text))
+        report = verify.verify_by_replay(kv, load_chart(text))
     assert (report.findings, report.unchecked) == ((), ())
 
 

@@ -14,7 +14,7 @@ from cluster.network.ports import is_taken
 from cluster.runtime import durable, system
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import allow_files, lower_threads
-from cluster.storage.kv import Batch, Family, RocksKeyValue
+from cluster.storage.kv import Family, KeyValueBatch, RocksKeyValue
 from tests.helpers import macos
 
 
@@ -96,7 +96,7 @@ def test_on_macos_files_and_the_store_reach_the_drive(as_macos, tmp_path):
         draft.write_text("x")
     assert synced == [(tmp_path / "file").stat().st_ino, tmp_path.stat().st_ino]
 
-    store, batch = RocksKeyValue.create(tmp_path / "store"), Batch()
+    store, batch = RocksKeyValue.create(tmp_path / "store"), KeyValueBatch()
     batch.put(Family.META, b"key", b"value")
     synced.clear()
     store.write(batch, sync=False)

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from cluster.storage import append_file as under_test
-from cluster.storage.append_file import FileLines, Lines, MemoryLines
+from cluster.storage.append_file import FileLines, LineAppender, MemoryLines
 
 
 @pytest.fixture
@@ -101,7 +101,7 @@ async def test_lines_count_only_after_they_are_synced(path: Path, monkeypatch: p
 async def test_a_writer_waits_for_an_earlier_cancelled_one(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A thread cannot be cancelled: a leader that lost its term may still be writing when it leads again."""
     begun, go_on = threading.Event(), threading.Event()
-    real = under_test._write
+    real = under_test._write_all
 
     def slow(file: Any, data: bytes) -> None:
         if data == b"one\n":
@@ -109,7 +109,7 @@ async def test_a_writer_waits_for_an_earlier_cancelled_one(path: Path, monkeypat
             assert go_on.wait(30)
         real(file, data)
 
-    monkeypatch.setattr(under_test, "_write", slow)
+    monkeypatch.setattr(under_test, "_write_all", slow)
     written = FileLines(path)
     first = asyncio.ensure_future(written.append(b"one\n"))
     while not begun.is_set():
@@ -130,7 +130,7 @@ async def test_a_missing_folder_gives_an_error_and_does_not_stop_the_process(tmp
 
 @pytest.mark.parametrize("made", [FileLines, lambda path: MemoryLines()], ids=["file", "twin"])
 async def test_the_version_in_memory_behaves_the_same(path: Path, made: Any) -> None:
-    written: Lines = made(path)
+    written: LineAppender = made(path)
     await written.append(b"one\n")
     await written.append(b"two\n")
     if isinstance(written, MemoryLines):

@@ -12,9 +12,9 @@ import msgspec
 import pytest
 
 from cluster.storage import backup
-from cluster.storage.backup import Contents
-from cluster.storage.history import Mark
-from cluster.storage.snapshot_install import File, Offer
+from cluster.storage.backup import BackupContents
+from cluster.storage.history import LogMark
+from cluster.storage.snapshot_install import SnapshotFile, SnapshotOffer
 from swoosh.errors import Corrupt
 from swoosh.hashing import digest_file
 from swoosh.snapshot import Manifest
@@ -25,23 +25,23 @@ HISTORY = {"0-0/state.gz": b"rows", "0-0/7-1760840625123456.gz": b"entries" * 20
 MANIFEST = Manifest(7, 1, "2026-01-01T00:00:00.000+00:00#0", 2, "sha256-" + "a" * 64, "sha256-" + "b" * 64)
 
 
-def listed(files: dict[str, bytes]) -> tuple[File, ...]:
-    return tuple(File(name, len(data), digest_file([data])) for name, data in files.items())
+def listed(files: dict[str, bytes]) -> tuple[SnapshotFile, ...]:
+    return tuple(SnapshotFile(name, len(data), digest_file([data])) for name, data in files.items())
 
 
-CONTENTS = Contents("swoosh-ab", Offer("n1", MANIFEST, listed(FILES)), history=listed(HISTORY))
+CONTENTS = BackupContents("swoosh-ab", SnapshotOffer("n1", MANIFEST, listed(FILES)), history=listed(HISTORY))
 
 
-async def archive(contents: Contents = CONTENTS) -> bytes:
-    async def read(folder: str, file: File, offset: int) -> bytes:
+async def archive(contents: BackupContents = CONTENTS) -> bytes:
+    async def read(folder: str, file: SnapshotFile, offset: int) -> bytes:
         return {backup.STORE: FILES, backup.HISTORY: HISTORY}[folder][file.name][offset : offset + 700]
 
-    return b"".join([piece async for piece in backup.archive(contents, read)])
+    return b"".join([piece async for piece in backup.stream_archive(contents, read)])
 
 
 @pytest.fixture
 async def saved(tmp_path: Path) -> Path:
-    with backup.written(tmp_path / "saved") as file:
+    with backup.open_for_writing(tmp_path / "saved") as file:
         file.write(await archive())
     return tmp_path / "saved"
 
@@ -50,11 +50,11 @@ async def test_a_backup_gives_back_every_file(saved: Path, tmp_path: Path) -> No
     store, kept = tmp_path / "store", tmp_path / "history"
     store.mkdir()
     kept.mkdir()
-    assert backup.examine(saved, store, kept) == backup.contents_of(saved) == CONTENTS
+    assert backup.verify_backup(saved, store, kept) == backup.read_contents(saved) == CONTENTS
     assert {path.name: path.read_bytes() for path in store.iterdir()} == FILES
     assert {str(path.relative_to(kept)): path.read_bytes() for path in kept.glob("*/*")} == HISTORY
-    assert CONTENTS.oldest == Mark(0, 0)
-    assert len(await archive()) == backup.size_of(CONTENTS)
+    assert CONTENTS.oldest_position == LogMark(0, 0)
+    assert len(await archive()) == backup.uncompressed_size(CONTENTS)
     with tarfile.open(saved) as members:
         assert members.getnames()[0] == "backup.json", "any tar reads it"
 
@@ -64,7 +64,7 @@ def test_a_cut_backup_is_refused(saved: Path) -> None:
     for length in range(0, len(whole), 9):
         saved.write_bytes(whole[:length])
         with pytest.raises(Corrupt, match=r"saved is no SWOOSH backup, or is cut or damaged"):
-            backup.examine(saved)
+            backup.verify_backup(saved)
 
 
 def test_a_flipped_bit_changes_no_file_unnoticed(saved: Path) -> None:
@@ -73,7 +73,7 @@ def test_a_flipped_bit_changes_no_file_unnoticed(saved: Path) -> None:
     for place in places:
         saved.write_bytes(whole[:place] + bytes([whole[place] ^ 4]) + whole[place + 1 :])
         try:
-            assert backup.examine(saved) == CONTENTS, "a bit that means nothing to gzip"
+            assert backup.verify_backup(saved) == CONTENTS, "a bit that means nothing to gzip"
         except Corrupt:
             refused += 1
     assert refused > 0.9 * len(places)
@@ -111,45 +111,45 @@ def tar_of(name: str, data: bytes) -> bytes:
 def test_foreign_and_newer_files_are_refused(tmp_path: Path, data: bytes, complaint: str) -> None:
     (tmp_path / "file").write_bytes(data)
     with pytest.raises(Corrupt, match=complaint):
-        backup.contents_of(tmp_path / "file")
+        backup.read_contents(tmp_path / "file")
 
 
 async def test_a_backup_that_cannot_be_written_leaves_nothing(tmp_path: Path) -> None:
     whole = await archive()
-    with full_disk(), pytest.raises(OSError, match="File too large"), backup.written(tmp_path / "new") as file:
+    with full_disk(), pytest.raises(OSError, match="File too large"), backup.open_for_writing(tmp_path / "new") as file:
         file.write(whole)
     assert list(tmp_path.iterdir()) == []
 
 
 async def test_an_incomplete_backup_leaves_nothing(tmp_path: Path) -> None:
     whole = await archive()
-    with pytest.raises(Corrupt), backup.written(tmp_path / "new") as file:
+    with pytest.raises(Corrupt), backup.open_for_writing(tmp_path / "new") as file:
         file.write(whole[:-2000])
     assert list(tmp_path.iterdir()) == []
 
 
 def test_a_backup_replaces_no_file(saved: Path) -> None:
     before = saved.read_bytes()
-    with pytest.raises(FileExistsError, match="is not overwritten"), backup.written(saved):
+    with pytest.raises(FileExistsError, match="is not overwritten"), backup.open_for_writing(saved):
         pass
     assert saved.read_bytes() == before
 
 
 def test_only_the_newest_backups_of_the_cluster_are_kept(tmp_path: Path) -> None:
-    others = [tmp_path / "swoosh-a-old.tar.gz", tmp_path / "notes", backup.path_in(tmp_path, "swoosh-b", 1)]
-    ours = [backup.path_in(tmp_path, "swoosh-a", index) for index in (9, 80, 700)]
+    others = [tmp_path / "swoosh-a-old.tar.gz", tmp_path / "notes", backup.backup_path(tmp_path, "swoosh-b", 1)]
+    ours = [backup.backup_path(tmp_path, "swoosh-a", index) for index in (9, 80, 700)]
     for path in (*ours, *others):
         path.touch()
-    assert backup.prune(tmp_path, "swoosh-a", 2) == ours[:1]
-    assert backup.prune(tmp_path, "swoosh-a", 2) == []
+    assert backup.prune_backups(tmp_path, "swoosh-a", 2) == ours[:1]
+    assert backup.prune_backups(tmp_path, "swoosh-a", 2) == []
     assert sorted(tmp_path.iterdir()) == sorted((*others, *ours[1:]))
 
 
 def test_what_a_killed_backup_left_is_removed_a_day_later(tmp_path: Path) -> None:
-    paths = [backup.path_in(tmp_path, "swoosh-a", index) for index in (9, 10, 11)]
+    paths = [backup.backup_path(tmp_path, "swoosh-a", index) for index in (9, 10, 11)]
     killed, running = (path.with_name(path.name + ".draft") for path in paths[:2])
     for path, hour in ((killed, 1), (running, 20), (paths[2], 26)):
         path.touch()
         os.utime(path, (0, hour * 3600))
-    assert backup.prune(tmp_path, "swoosh-a", 1) == [killed]
+    assert backup.prune_backups(tmp_path, "swoosh-a", 1) == [killed]
     assert sorted(tmp_path.iterdir()) == sorted([running, paths[2]])

@@ -3,14 +3,14 @@
 import os
 from contextlib import closing
 
-from cluster.storage.disk_usage import Part, measure
-from cluster.storage.kv import Batch, Family, RocksKeyValue
+from cluster.storage.disk_usage import DiskCategory, measure_disk_usage
+from cluster.storage.kv import Family, KeyValueBatch, RocksKeyValue
 
 KIB = 1024
 
 
 def fill(kv, family, kib):
-    batch = Batch()
+    batch = KeyValueBatch()
     for number in range(kib):
         batch.put(family, number.to_bytes(8), os.urandom(KIB))
     kv.write(batch, sync=False)
@@ -22,23 +22,23 @@ async def test_each_part_is_measured_and_shared_files_count_once(tmp_path):
         sizes = {Family.WAL: 600, Family.DECISION: 400, Family.LEDGER: 300, Family.PROJECT: 500, Family.LOG: 800}
         for family, kib in sizes.items():
             fill(kv, family, kib)
-        unflushed = await measure(kv, **folders)
-        assert unflushed.parts[Part.OTHER] > 2_600 * KIB and unflushed.parts[Part.RECORDS] == 0
+        unflushed = await measure_disk_usage(kv, **folders)
+        assert unflushed.parts[DiskCategory.OTHER] > 2_600 * KIB and unflushed.parts[DiskCategory.RECORDS] == 0
 
         kv.flush()
         folders["snapshots"].mkdir()
         for name in ("1", "2"):
             kv.checkpoint(folders["snapshots"] / name)
-        shared = (await measure(kv, **folders)).parts[Part.SNAPSHOTS]
+        shared = (await measure_disk_usage(kv, **folders)).parts[DiskCategory.SNAPSHOTS]
         assert shared < 600 * KIB, "only their small files; the tables are the store's"
 
         (folders["snapshots"] / "1" / "compacted.sst").write_bytes(os.urandom(200 * KIB))
         os.link(folders["snapshots"] / "1" / "compacted.sst", folders["snapshots"] / "2" / "compacted.sst")
         (folders["history"] / "0-0").mkdir(parents=True)
         (folders["history"] / "0-0" / "state.gz").write_bytes(os.urandom(100 * KIB))
-        usage = await measure(kv, **folders)
+        usage = await measure_disk_usage(kv, **folders)
 
-    parts = usage.parts | {Part.SNAPSHOTS: usage.parts[Part.SNAPSHOTS] - shared, Part.OTHER: 0}
+    parts = usage.parts | {DiskCategory.SNAPSHOTS: usage.parts[DiskCategory.SNAPSHOTS] - shared, DiskCategory.OTHER: 0}
     hundreds = {part: round(size / KIB / 100) for part, size in parts.items()}
     assert hundreds == {"records": 10, "keys": 3, "state": 5, "log": 8, "snapshots": 2, "history": 1, "other": 0}
     assert 2_600 * KIB < usage.live_bytes < 2_750 * KIB

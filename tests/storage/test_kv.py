@@ -23,11 +23,11 @@ from cluster.runtime.randomness import SeededEntropy
 from cluster.storage import kv
 from cluster.storage.endless_records import ENDLESS
 from cluster.storage.kv import (
-    Batch,
     Delete,
     DeleteRange,
     Family,
     KeyValue,
+    KeyValueBatch,
     MemoryKeyValue,
     Put,
     RocksKeyValue,
@@ -49,7 +49,7 @@ def everything(store: KeyValue) -> dict[Family, list[tuple[bytes, bytes]]]:
 
 
 def test_a_batch_takes_effect_in_the_order_it_was_written(store: KeyValue) -> None:
-    batch = Batch()
+    batch = KeyValueBatch()
     for key in (b"a", b"b", b"c"):
         batch.put(Family.LOG, key, b"old")
     batch.delete_range(Family.LOG, b"a", b"c")
@@ -120,7 +120,7 @@ def test_the_store_in_memory_behaves_like_rocksdb(
 def test_a_crash_of_the_store_in_memory_keeps_all_synced_writes(synced: list[bool], seed: int) -> None:
     twin = MemoryKeyValue()
     for number, sync in enumerate(synced):
-        batch = Batch()
+        batch = KeyValueBatch()
         batch.put(Family.LOG, number.to_bytes(2), b"x")
         batch.put(Family.HEAD, number.to_bytes(2), b"x")
         twin.write(batch, sync=sync)
@@ -135,10 +135,10 @@ def test_a_crash_of_the_store_in_memory_keeps_all_synced_writes(synced: list[boo
 WRITER = """
 import os, sys
 from pathlib import Path
-from cluster.storage.kv import Batch, Family, RocksKeyValue
+from cluster.storage.kv import KeyValueBatch, Family, RocksKeyValue
 store = RocksKeyValue.create(Path(sys.argv[1]))
 for number in range(200):
-    batch = Batch()
+    batch = KeyValueBatch()
     batch.put(Family.LOG, number.to_bytes(2), b"x" * 100)
     store.write(batch, sync=number % 2 == 1)
 os.kill(os.getpid(), 9)
@@ -256,7 +256,7 @@ def test_a_second_process_cannot_open_the_store(tmp_path: Path) -> None:
 def test_only_a_fault_of_the_content_is_damage(tmp_path: Path, error: str, code: str) -> None:
     """A damaged store may be replaced, and its votes are lost with it."""
     with pytest.raises(exits.Stopped) as stop:
-        kv.refuse_open(tmp_path, OSError(error))
+        kv.exit_on_open_error(tmp_path, OSError(error))
     assert stop.value.code is ExitCode[code]
 
 
@@ -272,7 +272,7 @@ def test_an_error_of_our_own_is_blamed_on_neither_store_nor_disk(
     with pytest.raises(exits.Stopped) as in_use:
         store.checkpoint(tmp_path / "copy")
     store.close()
-    monkeypatch.setattr("cluster.storage.endless_records.disarm", fail)
+    monkeypatch.setattr("cluster.storage.endless_records.invalidate_endless_records", fail)
     with pytest.raises(exits.Stopped) as at_start:
         RocksKeyValue.open(tmp_path / "store")
     assert in_use.value.code is at_start.value.code is ExitCode[code]
@@ -438,7 +438,7 @@ def test_a_failed_write_stops_the_node(tmp_path: Path) -> None:
     store = RocksKeyValue.create(tmp_path / "store")
     store.close()
     with pytest.raises(exits.Stopped) as stop:
-        store.write(Batch(), sync=True)
+        store.write(KeyValueBatch(), sync=True)
     assert stop.value.code is ExitCode.DISK
 
 
@@ -448,7 +448,7 @@ def test_removed_records_leave_the_files_without_further_writes(tmp_path: Path) 
 
     entropy, keys = SeededEntropy(1), [number.to_bytes(8) for number in range(1_000)]
     with closing(RocksKeyValue.create(tmp_path / "store")) as store:
-        written, removed = Batch(), Batch()
+        written, removed = KeyValueBatch(), KeyValueBatch()
         for key in keys:
             written.put(Family.WAL, key, entropy.token(500))
         for key in keys[:900]:

@@ -10,7 +10,7 @@ import pytest
 
 from cluster.storage import layout, purge
 from cluster.storage.history import History
-from cluster.storage.kv import Batch, Family, RocksKeyValue
+from cluster.storage.kv import Family, KeyValueBatch, RocksKeyValue
 from cluster.storage.purge import DirectoryPurger, mark_set_aside
 from tests.helpers.planted import PLANTED, files_with_it
 
@@ -23,16 +23,16 @@ class Node:
         self.purger = DirectoryPurger(self.kv, data, data / "snapshots", History(data / "history"))
 
     def put(self, family: Family, project: str, key: str, value: str = "") -> None:
-        batch = Batch()
-        batch.put(family, layout.named(project, key), (value + "padding " * 40).encode())
+        batch = KeyValueBatch()
+        batch.put(family, layout.join_key(project, key), (value + "padding " * 40).encode())
         self.kv.write(batch, sync=False)
 
     def delete(self, family: Family, project: str, key: str | None = None) -> None:
-        batch = Batch()
+        batch = KeyValueBatch()
         if key is None:
-            batch.delete_range(family, *layout.under(project))
+            batch.delete_range(family, *layout.prefix_range(project))
         else:
-            batch.delete(family, layout.named(project, key))
+            batch.delete(family, layout.join_key(project, key))
         self.kv.write(batch, sync=False)
 
     async def purge(self, *projects: str) -> None:
@@ -57,7 +57,7 @@ def node(tmp_path: Path) -> Iterator[Node]:
 async def test_keys_and_values_leave_every_kind_of_file(node: Node, family: Family) -> None:
     node.put(family, "atlas", PLANTED)
     node.put(family, "atlas-2", "key", "value")
-    node.kv.compact(family, layout.named("atlas", PLANTED), None)
+    node.kv.compact(family, layout.join_key("atlas", PLANTED), None)
     node.put(family, "atlas", "other", f"{'padding ' * 9}{PLANTED}")
     node.delete(family, "atlas")
     assert {Path(name).suffix or Path(name).name[:3] for name in files_with_it(node.data)} == {
@@ -65,7 +65,7 @@ async def test_keys_and_values_leave_every_kind_of_file(node: Node, family: Fami
     }
     await node.purge("atlas")
     assert files_with_it(node.data) == []
-    assert [key for key, _ in node.kv.iterate(family)] == [layout.named("atlas-2", "key")]
+    assert [key for key, _ in node.kv.iterate(family)] == [layout.join_key("atlas-2", "key")]
 
 
 async def test_a_deletion_that_is_alone_in_its_file_leaves_too(node: Node) -> None:
@@ -133,7 +133,7 @@ async def test_leftovers_are_removed_and_other_files_stay(node: Node, tmp_path: 
 
 
 async def test_a_checkpoint_does_not_count_as_cleaned(node: Node, tmp_path: Path) -> None:
-    assert node.purger.cleaned() == 0
+    assert node.purger.read_cleaned_index() == 0
     await node.purger.mark_cleaned(ERASED_AT)
     node.kv.checkpoint(tmp_path / "copy")
-    assert (node.purger.cleaned(), purge.cleaned_in(tmp_path / "copy")) == (ERASED_AT, 0)
+    assert (node.purger.read_cleaned_index(), purge.read_cleaned_marker(tmp_path / "copy")) == (ERASED_AT, 0)

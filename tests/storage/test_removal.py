@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from cluster.integrity.chains import chain
+from cluster.integrity.chains import verify_project_chain
 from cluster.proposals.project_quota import ProjectQuota
 from cluster.storage.kv import Family
 from cluster.storage.store import Store
@@ -34,7 +34,7 @@ def rows_of(solo, *families):
 
 def checked(solo):
     """How many records the check of the chains follows."""
-    return len(list(chain(solo.store, "atlas", {})))
+    return len(list(verify_project_chain(solo.store, "atlas", {})))
 
 
 def test_removed_records_leave_no_row_and_the_chains_start_after_them(solo):
@@ -50,7 +50,7 @@ def test_removed_records_leave_no_row_and_the_chains_start_after_them(solo):
 
 def test_a_check_under_way_goes_on_after_the_records_that_are_removed_meanwhile(solo):
     solo.toggle(5)
-    checking = chain(solo.store, "atlas", {})
+    checking = verify_project_chain(solo.store, "atlas", {})
     next(checking)
     solo.remove(4)
     assert len(list(checking)) == 3
@@ -109,7 +109,7 @@ def test_an_erasure_leaves_no_row_with_the_text_also_if_that_comes_in_the_same_e
         solo.item(solo.document("PROJECT_ERASED", head="genesis")),
     )
     assert not [row for row in rows_of(solo, *Family) if PLANTED.encode() in row]
-    assert [each.project for each in solo.store.passed_over("bubble")] == ["default"]
+    assert [each.project for each in solo.store.passed_over_records("bubble")] == ["default"]
     assert checked(solo) == 1
     reopened = Store(solo.kv)
     assert reopened.erased_at == solo.machine.position.index

@@ -12,18 +12,18 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from cluster.integrity.background import examine_in_background
-from cluster.raft.install import LOOK_SECONDS, Installer, finish
+from cluster.integrity.background import verify_checkpoint_in_background
+from cluster.raft.install import RECHECK_SECONDS, SnapshotInstaller, finish_install
 from cluster.raft.journal import Journal
 from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import RocksKeyValue
-from cluster.storage.snapshot_install import DirectoryPlace, File, Offer, current_store
-from cluster.storage.snapshot_server import LOAN_SECONDS, Donor
-from cluster.storage.snapshots import DirectoryShelf, Snapshots
+from cluster.storage.snapshot_install import DirectoryInbox, SnapshotFile, SnapshotOffer, current_store_path
+from cluster.storage.snapshot_server import LOAN_SECONDS, SnapshotDonor
+from cluster.storage.snapshots import DiskSnapshotStorage, SnapshotTaker
 from cluster.storage.store import Store
-from cluster.storage.sync_marker import FileWitness, Mark
+from cluster.storage.sync_marker import FileWitness, SyncMark
 from swoosh.errors import Corrupt
 from swoosh.snapshot import Manifest
 from tests.helpers.store_history import advance, create, dump, history, log, write_log
@@ -50,13 +50,13 @@ def reopen(kv: RocksKeyValue, witness: FileWitness) -> Journal:
     return Journal.open(kv, witness, cluster_id=history().cluster_id, node="n0")
 
 
-async def donate(home: Path) -> Offer:
+async def donate(home: Path) -> SnapshotOffer:
     """A donor's snapshot, and its offer beside it."""
     home.mkdir()
     kv, witness = RocksKeyValue.create(home / "store"), FileWitness.create(home / "witness")
-    store, shelf, clock = fill(kv, AT, witness, "n1"), DirectoryShelf(home / "snapshots"), ManualClock()
-    manifest = await Snapshots(store, shelf, history().chart, clock).take(history().machine(store))
-    offer = await Donor("n1", shelf, clock).offer("n0", manifest.last_applied_index)
+    store, shelf, clock = fill(kv, AT, witness, "n1"), DiskSnapshotStorage(home / "snapshots"), ManualClock()
+    manifest = await SnapshotTaker(store, shelf, history().chart, clock).take(history().machine(store))
+    offer = await SnapshotDonor("n1", shelf, clock).offer("n0", manifest.last_applied_index)
     assert offer is not None
     (home / "offer").write_bytes(msgspec.json.encode(offer))
     kv.close()
@@ -75,8 +75,8 @@ class Home:
         kv.close()
         witness.close()
 
-    def offer(self) -> Offer:
-        return msgspec.json.decode((self.donor / "offer").read_bytes(), type=Offer)
+    def offer(self) -> SnapshotOffer:
+        return msgspec.json.decode((self.donor / "offer").read_bytes(), type=SnapshotOffer)
 
     def run(self, failpoint: str = "") -> None:
         """Receive the checkpoint if it is not here yet, and start. The node is killed at the failpoint."""
@@ -86,26 +86,26 @@ class Home:
 
         if failpoint:
             exits.arm(failpoint, 1, die)
-        place, witness = DirectoryPlace(self.path, unchecked), FileWitness.open(self.path / "witness")
+        place, witness = DirectoryInbox(self.path, unchecked), FileWitness.open(self.path / "witness")
         try:
-            if place.ready() is None and not (self.path / "CURRENT_STORE").exists():
+            if place.ready_manifest() is None and not (self.path / "CURRENT_STORE").exists():
                 asyncio.run(self.receive(place))
-            finish(place, witness, cluster_id=history().cluster_id, node="n0")
+            finish_install(place, witness, cluster_id=history().cluster_id, node="n0")
             assert not failpoint, "it was not reached"
         except Killed:
             pass
         finally:
             witness.close()
 
-    async def receive(self, place: DirectoryPlace) -> None:
+    async def receive(self, place: DirectoryInbox) -> None:
         offer = self.offer()
-        if place.offered() != offer:
-            await place.begin(offer)
+        if place.current_offer() != offer:
+            await place.start_download(offer)
         for file in offer.files:
             data = (self.donor / "snapshots" / str(AT) / file.name).read_bytes()
-            await place.append(file.name, data[place.size(file.name) :])
-        assert await place.examine(offer) is None
-        await place.seal(offer)
+            await place.append(file.name, data[place.received_size(file.name) :])
+        assert await place.verify(offer) is None
+        await place.mark_ready(offer)
 
     def names(self) -> set[str]:
         return {path.name for path in self.path.iterdir()}
@@ -126,7 +126,7 @@ def home(tmp_path: Path, donor: Path) -> Home:
 @pytest.fixture
 def installed(home: Home) -> Iterator[Home]:
     yield home
-    kv, witness = RocksKeyValue.open(current_store(home.path)), FileWitness.open(home.path / "witness")
+    kv, witness = RocksKeyValue.open(current_store_path(home.path)), FileWitness.open(home.path / "witness")
     journal = reopen(kv, witness)
     assert (journal.first_index, journal.last_index) == (AT - 1, AT)
     assert journal.incarnation == b"n0".rjust(16)
@@ -195,19 +195,19 @@ async def test_files_are_synced_before_they_get_their_final_name(home: Home, mon
         steps.append(f"name {target.name}")
         source.replace(target)
 
-    place = DirectoryPlace(home.path, examine_in_background)
+    place = DirectoryInbox(home.path, verify_checkpoint_in_background)
     offer = home.offer()
-    await place.begin(offer)
+    await place.start_download(offer)
     monkeypatch.setattr("os.fsync", sync)
     monkeypatch.setattr(Path, "rename", rename)
     monkeypatch.setattr("shutil.rmtree", lambda path, **_: steps.append(f"remove {path.name}"))
-    await place.seal(offer)
+    await place.mark_ready(offer)
     named = steps.index("name install.ready")
     needed = {*(file.name for file in offer.files), "incoming", "n0", "install.ready.draft"}
     assert {f"sync {name}" for name in needed} <= set(steps[:named])
     assert steps[named + 1 :] == ["sync n0"]
     steps.clear()
-    place.switch()
+    place.switch_store()
     assert steps[:2] == ["name store-1", "sync n0"]
     assert steps[2:5] == ["sync CURRENT_STORE.draft", "name CURRENT_STORE", "sync n0"]
     assert steps[5] == "remove store"
@@ -245,55 +245,55 @@ def test_a_checkpoint_without_new_entries_is_dropped(home: Home) -> None:
 async def test_a_separate_process_checks_the_hash_of_the_received_state(home: Home) -> None:
     offer = home.offer()
     target = home.donor / "snapshots" / str(AT)
-    assert await examine_in_background(target, offer.manifest) is None
+    assert await verify_checkpoint_in_background(target, offer.manifest) is None
     other = msgspec.structs.replace(offer.manifest, cluster_hash="sha256-" + "0" * 64)
-    problem = await examine_in_background(target, other)
+    problem = await verify_checkpoint_in_background(target, other)
     assert problem is not None
     assert "cluster_hash" in problem
 
 
 async def test_a_file_that_differs_from_the_offer_is_noticed(home: Home) -> None:
-    offer, place = home.offer(), DirectoryPlace(home.path, unchecked)
-    await place.begin(offer)
+    offer, place = home.offer(), DirectoryInbox(home.path, unchecked)
+    await place.start_download(offer)
     for file in offer.files:
         await place.append(file.name, (home.donor / "snapshots" / str(AT) / file.name).read_bytes())
-    assert await place.examine(offer) is None
+    assert await place.verify(offer) is None
     bent = home.path / "incoming" / offer.files[0].name
     bent.write_bytes(bytes([bent.read_bytes()[0] ^ 1]) + bent.read_bytes()[1:])
-    problem = await place.examine(offer)
+    problem = await place.verify(offer)
     assert problem is not None
     assert offer.files[0].name in problem
     await place.discard()
-    assert place.offered() is None
+    assert place.current_offer() is None
 
 
 @pytest.mark.parametrize("names", [("../x",), ("a/b",), ("",), (".hidden",), ("offer",), ("x", "x"), ()])
 def test_no_file_name_of_an_offer_leads_outside_its_directory(names: tuple[str, ...]) -> None:
     manifest = Manifest(1, 1, "", 0, "", "")
     with pytest.raises(Corrupt):
-        Offer("n1", manifest, tuple(File(name, 1, "") for name in names)).check()
+        SnapshotOffer("n1", manifest, tuple(SnapshotFile(name, 1, "") for name in names)).check_file_names()
 
 
 async def test_an_incomplete_checkpoint_is_kept_only_while_it_is_useful(home: Home) -> None:
-    place, clock, applied = DirectoryPlace(home.path, examine_in_background), ManualClock(), AT - 1
-    await place.begin(home.offer())
+    place, clock, applied = DirectoryInbox(home.path, verify_checkpoint_in_background), ManualClock(), AT - 1
+    await place.start_download(home.offer())
     (home.path / "incoming.reading-1").mkdir()
-    installer = Installer(["n1"], place, None, clock)  # type: ignore[arg-type]
+    installer = SnapshotInstaller(["n1"], place, None, clock)  # type: ignore[arg-type]
     running = asyncio.create_task(installer.run(lambda: applied))
     await asyncio.sleep(0.01)
     assert home.names() == {"store", "witness", "incoming", "incoming.reading-1"}
     applied = AT  # the node has caught up by other means
-    clock.advance(LOOK_SECONDS)
+    clock.advance(RECHECK_SECONDS)
     await cleared(home)
     running.cancel()
 
 
 async def test_a_checkpoint_that_was_removed_in_part_is_not_continued(home: Home) -> None:
-    place, offer = DirectoryPlace(home.path, unchecked), home.offer()
-    await place.begin(offer)
-    assert place.offered() == offer
+    place, offer = DirectoryInbox(home.path, unchecked), home.offer()
+    await place.start_download(offer)
+    assert place.current_offer() == offer
     (home.path / "incoming" / offer.files[-1].name).unlink()
-    running = asyncio.create_task(Installer(["n1"], place, None, ManualClock()).run(lambda: 0))  # type: ignore[arg-type]
+    running = asyncio.create_task(SnapshotInstaller(["n1"], place, None, ManualClock()).run(lambda: 0))  # type: ignore[arg-type]
     await cleared(home)
     running.cancel()
 
@@ -310,8 +310,8 @@ async def cleared(home: Home) -> None:
 async def test_one_peer_at_a_time_reserves_a_snapshot_which_is_then_kept(tmp_path: Path) -> None:
     offer = await donate(tmp_path / "n1")
     clock, index = ManualClock(), offer.manifest.last_applied_index
-    donor = Donor("n1", DirectoryShelf(tmp_path / "n1" / "snapshots"), clock)
-    assert donor.newest() == offer.manifest
+    donor = SnapshotDonor("n1", DiskSnapshotStorage(tmp_path / "n1" / "snapshots"), clock)
+    assert donor.newest_manifest() == offer.manifest
     assert await donor.offer("n0", index + 1) is None
     assert await donor.offer("n0", index) == offer
     assert await donor.offer("n2", index) is None, "lent already"
@@ -333,7 +333,7 @@ async def test_one_peer_at_a_time_reserves_a_snapshot_which_is_then_kept(tmp_pat
 async def test_a_snapshot_read_to_its_end_is_free_for_the_next_peer(tmp_path: Path) -> None:
     offer = await donate(tmp_path / "n1")
     index = offer.manifest.last_applied_index
-    donor = Donor("n1", DirectoryShelf(tmp_path / "n1" / "snapshots"), ManualClock())
+    donor = SnapshotDonor("n1", DiskSnapshotStorage(tmp_path / "n1" / "snapshots"), ManualClock())
     assert await donor.offer("n0", index) == offer
     for file in offer.files:
         for offset in range(0, file.size, 1000):
@@ -346,21 +346,21 @@ async def test_a_snapshot_read_to_its_end_is_free_for_the_next_peer(tmp_path: Pa
 async def test_a_snapshot_that_an_operator_removes_is_not_lent_any_more(tmp_path: Path) -> None:
     offer = await donate(tmp_path / "n1")
     index, snapshots = offer.manifest.last_applied_index, tmp_path / "n1" / "snapshots"
-    donor = Donor("n1", DirectoryShelf(snapshots), ManualClock())
+    donor = SnapshotDonor("n1", DiskSnapshotStorage(snapshots), ManualClock())
     assert await donor.offer("n0", index) == offer
     shutil.rmtree(snapshots)
     assert await donor.read("n0", index, offer.files[0].name, 0, 10) is None
     assert not donor.is_lent(index)
-    assert donor.newest() is None
+    assert donor.newest_manifest() is None
 
 
 async def test_a_reserved_snapshot_is_kept_when_newer_ones_arrive(tmp_path: Path) -> None:
     kv, lent = RocksKeyValue.create(tmp_path / "store"), {10}
-    store, shelf = create(kv), DirectoryShelf(tmp_path / "snapshots")
-    snapshots = Snapshots(store, shelf, history().chart, ManualClock(), is_lent=lent.__contains__)
+    store, shelf = create(kv), DiskSnapshotStorage(tmp_path / "snapshots")
+    snapshots = SnapshotTaker(store, shelf, history().chart, ManualClock(), is_lent=lent.__contains__)
     for upto in (10, 20, 30, 40):
         await snapshots.take(history().machine(advance(store, upto)))
-    assert [manifest.last_applied_index for manifest in snapshots.kept()] == [10, 30, 40]
+    assert [manifest.last_applied_index for manifest in snapshots.manifests()] == [10, 30, 40]
     lent.clear()
     await snapshots.take(history().machine(advance(store, 50)))
     assert [manifest.last_applied_index for manifest in shelf.manifests()] == [40, 50]
@@ -368,9 +368,9 @@ async def test_a_reserved_snapshot_is_kept_when_newer_ones_arrive(tmp_path: Path
 
 
 def test_a_store_in_use_is_named_by_a_file(tmp_path: Path) -> None:
-    assert current_store(tmp_path) == tmp_path / "store"
+    assert current_store_path(tmp_path) == tmp_path / "store"
     (tmp_path / "CURRENT_STORE").write_text("store-3\n")
-    assert current_store(tmp_path) == tmp_path / "store-3"
+    assert current_store_path(tmp_path) == tmp_path / "store-3"
 
 
 def test_no_snapshot_is_installed_over_a_store_that_lost_data(home: Home) -> None:
@@ -380,7 +380,7 @@ def test_no_snapshot_is_installed_over_a_store_that_lost_data(home: Home) -> Non
     reopen(kv, witness).close()
     mark = witness.read()
     assert mark is not None
-    witness.write(Mark(mark.incarnation, mark.sequence + 5))
+    witness.write(SyncMark(mark.incarnation, mark.sequence + 5))
     kv.close()
     witness.close()
     with pytest.raises(exits.Stopped) as stop:

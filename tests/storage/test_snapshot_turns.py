@@ -5,19 +5,19 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.storage.snapshot_turns import Turns
+from cluster.storage.snapshot_turns import SnapshotSchedule
 
 SECTION, APART = 100, 7
 """``APART`` entries are applied between the snapshots of two members."""
 LAST = 20 * SECTION
 
 
-def replayed(turns: Turns, extra: set[int]) -> set[int]:
+def replayed(turns: SnapshotSchedule, extra: set[int]) -> set[int]:
     """The entries that a member replays, if it takes a snapshot where one is due, and at ``extra`` entries."""
-    due = [begin + 1 + APART * turns.order(begin) for begin in range(SECTION, LAST + 1, SECTION)]
+    due = [begin + 1 + APART * turns.members_ahead(begin) for begin in range(SECTION, LAST + 1, SECTION)]
     found, base = set[int](), 0
     for target in sorted({*due, *extra}):
-        if turns.replays(base, target):
+        if turns.should_replay(base, target):
             found.update(range(base + 1, target + 1))
         base = target
     return found
@@ -25,21 +25,21 @@ def replayed(turns: Turns, extra: set[int]) -> set[int]:
 
 @given(st.integers(1, 5), st.sets(st.integers(1, LAST)))
 def test_every_entry_is_replayed(members: int, extra: set[int]) -> None:
-    shares = [replayed(Turns(place, members, SECTION), extra) for place in range(members)]
+    shares = [replayed(SnapshotSchedule(place, members, SECTION), extra) for place in range(members)]
     assert set.union(*shares) >= set(range(1, LAST + 1))
 
 
 def test_each_member_replays_its_share() -> None:
-    shares = [replayed(Turns(place, 3, SECTION), set()) for place in range(3)]
+    shares = [replayed(SnapshotSchedule(place, 3, SECTION), set()) for place in range(3)]
     assert all(len(share) < LAST * 0.4 for share in shares)
 
 
 def test_a_member_that_was_late_replays_the_section_it_missed() -> None:
-    turns = Turns(1, 3, SECTION)
-    assert not turns.replays(5, 101)
-    assert turns.replays(5, 201)
+    turns = SnapshotSchedule(1, 3, SECTION)
+    assert not turns.should_replay(5, 101)
+    assert turns.should_replay(5, 201)
 
 
 def test_the_owner_of_a_section_is_first_at_its_beginning_and_last_at_its_end() -> None:
-    assert [Turns(place, 3, SECTION).order(2 * SECTION) for place in range(3)] == [1, 2, 0]
-    assert [Turns(place, 3, SECTION).order(3 * SECTION) for place in range(3)] == [0, 1, 2]
+    assert [SnapshotSchedule(place, 3, SECTION).members_ahead(2 * SECTION) for place in range(3)] == [1, 2, 0]
+    assert [SnapshotSchedule(place, 3, SECTION).members_ahead(3 * SECTION) for place in range(3)] == [0, 1, 2]

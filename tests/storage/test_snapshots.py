@@ -19,16 +19,16 @@ from cluster.runtime.clock import ManualClock
 from cluster.runtime.exits import ExitCode
 from cluster.storage import snapshots
 from cluster.storage.kv import Family, KeyValue, MemoryKeyValue, RocksKeyValue
-from cluster.storage.snapshot_turns import ALONE, Turns
+from cluster.storage.snapshot_turns import ALONE, SnapshotSchedule
 from cluster.storage.snapshots import (
     FIRST_AFTER_SECONDS,
     MANIFEST_NAME,
-    Check,
-    DirectoryShelf,
-    MemoryShelf,
-    Shelf,
-    Snapshots,
-    opened,
+    DiskSnapshotStorage,
+    MemorySnapshotStorage,
+    SnapshotCheck,
+    SnapshotStorage,
+    SnapshotTaker,
+    open_snapshot_store,
 )
 from cluster.storage.store import Store
 from swoosh import snapshot
@@ -45,12 +45,18 @@ class Node:
     """The parts of a node that make snapshots. The test decides when it applies the entries of the history."""
 
     def __init__(
-        self, kv: KeyValue, shelf: Shelf, *, turns: Turns = ALONE, apart: float = 0.0, check: Check | None = None
+        self,
+        kv: KeyValue,
+        shelf: SnapshotStorage,
+        *,
+        turns: SnapshotSchedule = ALONE,
+        apart: float = 0.0,
+        check: SnapshotCheck | None = None,
     ) -> None:
         self.kv, self.shelf, self.clock = kv, shelf, ManualClock()
         self.store = create(kv)
         self.machine: Machine = history().machine(self.store)
-        self.snapshots = Snapshots(
+        self.snapshots = SnapshotTaker(
             *(self.store, shelf, history().chart, self.clock),
             turns=turns,
             min_interval=60.0,
@@ -67,10 +73,10 @@ class Node:
     @contextmanager
     def open(self, index: int) -> Iterator[KeyValue]:
         """The store inside a snapshot."""
-        if isinstance(self.shelf, MemoryShelf):
-            yield self.shelf.taken(index)
+        if isinstance(self.shelf, MemorySnapshotStorage):
+            yield self.shelf.get_copy(index)
         else:
-            with opened(self.shelf.path(index)) as kv:
+            with open_snapshot_store(self.shelf.path(index)) as kv:
                 yield kv
 
     @asynccontextmanager
@@ -82,7 +88,7 @@ class Node:
             yield
         finally:
             task.cancel()
-            await self.snapshots.settle()
+            await self.snapshots.wait_until_idle()
             await asyncio.gather(task, return_exceptions=True)
 
     async def newest(self, index: int) -> None:
@@ -94,7 +100,7 @@ class Node:
         pytest.fail(f"no snapshot at {index}; newest is {self.snapshots.newest}")
 
     def indexes(self) -> list[int]:
-        return [manifest.last_applied_index for manifest in self.snapshots.kept()]
+        return [manifest.last_applied_index for manifest in self.snapshots.manifests()]
 
 
 @pytest.fixture
@@ -113,7 +119,7 @@ def mounted(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture(params=["twin", "rocks", "rocks elsewhere"])
 def node(request: pytest.FixtureRequest) -> Node:
     if request.param == "twin":
-        return Node(MemoryKeyValue(), MemoryShelf())
+        return Node(MemoryKeyValue(), MemorySnapshotStorage())
     if request.param == "rocks elsewhere":
         request.getfixturevalue("mounted")
     made: Node = request.getfixturevalue("rocks")
@@ -165,7 +171,7 @@ async def test_two_snapshots_are_kept_and_none_is_made_without_new_entries(node:
 
 
 async def test_snapshots_follow_the_start_and_the_number_of_entries() -> None:
-    node = Node(MemoryKeyValue(), MemoryShelf(), turns=Turns(section=10))
+    node = Node(MemoryKeyValue(), MemorySnapshotStorage(), turns=SnapshotSchedule(section=10))
     node.apply(3)
     async with node.running():
         await node.newest(3)
@@ -180,7 +186,7 @@ async def test_snapshots_follow_the_start_and_the_number_of_entries() -> None:
 
 
 async def test_a_quiet_node_replaces_its_snapshots_after_many_records_were_removed() -> None:
-    node = Node(MemoryKeyValue(), MemoryShelf())
+    node = Node(MemoryKeyValue(), MemorySnapshotStorage())
     node.apply(3)
     async with node.running():
         await node.newest(3)
@@ -195,7 +201,7 @@ async def test_a_quiet_node_replaces_its_snapshots_after_many_records_were_remov
 
 
 async def test_a_project_that_enters_reverb_causes_a_snapshot() -> None:
-    told, node = history(), Node(MemoryKeyValue(), MemoryShelf())
+    told, node = history(), Node(MemoryKeyValue(), MemorySnapshotStorage())
     entered = next(
         a.position.index for a in told.applied if any(r.transition_name == "EXECUTION_APPROVED" for r, _ in a.records)
     )
@@ -211,7 +217,7 @@ async def test_a_project_that_enters_reverb_causes_a_snapshot() -> None:
 
 
 async def test_a_node_waits_for_its_turn_unless_it_is_asked() -> None:
-    node = Node(MemoryKeyValue(), MemoryShelf(), turns=Turns(0, 3, section=10), apart=2.0)
+    node = Node(MemoryKeyValue(), MemorySnapshotStorage(), turns=SnapshotSchedule(0, 3, section=10), apart=2.0)
     node.apply(5)
     async with node.running():
         await node.newest(5)
@@ -234,7 +240,7 @@ async def test_each_snapshot_is_checked_and_every_other_replayed() -> None:
     async def check(base: Path | None, target: Path, replayed: bool) -> None:
         seen.append((base, target, replayed))
 
-    node = Node(MemoryKeyValue(), MemoryShelf(), turns=Turns(0, 2, section=10), check=check)
+    node = Node(MemoryKeyValue(), MemorySnapshotStorage(), turns=SnapshotSchedule(0, 2, section=10), check=check)
     node.apply(5)
     async with node.running():
         await node.newest(5)
@@ -260,7 +266,7 @@ async def test_an_ordered_snapshot_does_not_wait_for_a_check_and_the_next_check_
         seen.append((base, target))
         await may_end.acquire()
 
-    node = Node(MemoryKeyValue(), MemoryShelf(), turns=Turns(section=10), check=check)
+    node = Node(MemoryKeyValue(), MemorySnapshotStorage(), turns=SnapshotSchedule(section=10), check=check)
 
     async def a_minute_after(upto: int, ask: Callable[[], None] = lambda: None) -> list[int]:
         node.apply(upto)
@@ -275,9 +281,9 @@ async def test_an_ordered_snapshot_does_not_wait_for_a_check_and_the_next_check_
         await node.newest(5)
         assert await a_minute_after(11) == [5, 11]
         assert await a_minute_after(21) == [5, 11], "one that is merely due waits for the check"
-        assert await a_minute_after(22, node.snapshots.order) == [5, 11, 22]
-        assert await a_minute_after(23, node.snapshots.order) == [5, 11, 22, 23]
-        assert await a_minute_after(24, node.snapshots.order) == [5, 11, 23, 24], "the check reads the first two"
+        assert await a_minute_after(22, node.snapshots.force) == [5, 11, 22]
+        assert await a_minute_after(23, node.snapshots.force) == [5, 11, 22, 23]
+        assert await a_minute_after(24, node.snapshots.force) == [5, 11, 23, 24], "the check reads the first two"
         assert node.snapshots.verified == 5, "the log stays for the checks to come"
         assert await a_minute_after(31, may_end.release) == [5, 11, 23, 24]
         assert node.snapshots.verified == 11
@@ -287,7 +293,7 @@ async def test_an_ordered_snapshot_does_not_wait_for_a_check_and_the_next_check_
 
 async def test_a_check_that_falls_behind_shows_how_long_it_has_run():
     may_end = asyncio.Event()
-    node = Node(MemoryKeyValue(), MemoryShelf(), check=lambda *_: may_end.wait())
+    node = Node(MemoryKeyValue(), MemorySnapshotStorage(), check=lambda *_: may_end.wait())
     node.apply(5)
     assert node.snapshots.check_running_s == 0
     async with node.running():
@@ -310,13 +316,13 @@ async def test_replacing_the_snapshots_cancels_a_check_and_the_new_one_is_checke
         finally:
             ended.append(target.name)
 
-    node = Node(MemoryKeyValue(), MemoryShelf(), check=check)
+    node = Node(MemoryKeyValue(), MemorySnapshotStorage(), check=check)
     node.apply(5)
     async with node.running():
         await node.newest(5)
         await turns(50)
         node.apply(7)
-        async with node.snapshots.replaced(node.machine):
+        async with node.snapshots.replace_all(node.machine):
             assert (ended, node.indexes(), node.shelf.manifests()) == (["5"], [], [])
         await turns(50)
         assert begun == [(None, "5", True), (None, "7", False)]
@@ -328,7 +334,7 @@ async def test_replacing_the_snapshots_cancels_a_check_and_the_new_one_is_checke
 
 @pytest.fixture
 def rocks(tmp_path: Path) -> Iterator[Node]:
-    made = Node(RocksKeyValue.create(tmp_path / "store"), DirectoryShelf(tmp_path / "snapshots"))
+    made = Node(RocksKeyValue.create(tmp_path / "store"), DiskSnapshotStorage(tmp_path / "snapshots"))
     yield made
     made.kv.close()
 
@@ -338,7 +344,7 @@ def test_other_files_are_left_alone(tmp_path: Path) -> None:
         (tmp_path / name).mkdir()
         (tmp_path / name / "000001.log").write_text("a log")
     (tmp_path / "2025" / "invoices.txt").write_text("a text")
-    assert DirectoryShelf(tmp_path).manifests() == []
+    assert DiskSnapshotStorage(tmp_path).manifests() == []
     assert sorted(path.name for path in tmp_path.iterdir()) == ["2025", "store", "wal"]
 
 
@@ -353,7 +359,7 @@ def test_a_copy_may_vanish_while_it_is_removed(tmp_path: Path, monkeypatch: pyte
         unlink(*file, **options)
 
     monkeypatch.setattr(os, "unlink", unlink_twice)
-    DirectoryShelf(tmp_path)
+    DiskSnapshotStorage(tmp_path)
     assert not (copy / "000025.sst").exists()
 
 
@@ -371,10 +377,10 @@ async def test_an_interrupted_snapshot_is_removed_at_the_start(rocks: Node, tmp_
     with pytest.raises(Crash):
         await rocks.snapshots.take(rocks.machine)
     assert (tmp_path / "snapshots" / "20").is_dir()
-    shelf = DirectoryShelf(tmp_path / "snapshots")
+    shelf = DiskSnapshotStorage(tmp_path / "snapshots")
     assert [manifest.last_applied_index for manifest in shelf.manifests()] == [10]
     assert not (tmp_path / "snapshots" / "20").exists()
-    again = Snapshots(rocks.store, shelf, history().chart, rocks.clock)
+    again = SnapshotTaker(rocks.store, shelf, history().chart, rocks.clock)
     assert again.newest == shelf.manifests()[0]
     assert (await again.take(rocks.machine)).last_applied_index == 20
 
@@ -394,7 +400,7 @@ async def test_reading_a_snapshot_does_not_change_it(rocks: Node, tmp_path: Path
     await rocks.snapshots.take(rocks.machine)
     root = tmp_path / "snapshots"
     before = {path.name: path.read_bytes() for path in (root / "30").iterdir()}
-    with opened(root / "30") as kv:
+    with open_snapshot_store(root / "30") as kv:
         Store(kv).commit(history().applied[30])
     assert {path.name: path.read_bytes() for path in (root / "30").iterdir()} == before
     assert [path.name for path in root.iterdir()] == ["30"]
@@ -404,7 +410,7 @@ async def test_a_snapshot_with_an_unreadable_manifest_is_ignored_and_kept(rocks:
     rocks.apply(10)
     await rocks.snapshots.take(rocks.machine)
     (tmp_path / "snapshots" / "10" / MANIFEST_NAME).write_bytes(b"{}")
-    assert DirectoryShelf(tmp_path / "snapshots").manifests() == []
+    assert DiskSnapshotStorage(tmp_path / "snapshots").manifests() == []
     assert (tmp_path / "snapshots" / "10").is_dir()
 
 
@@ -412,7 +418,7 @@ async def test_an_operator_may_remove_the_snapshots(rocks: Node, tmp_path: Path)
     shutil.rmtree(tmp_path / "snapshots")
     rocks.apply(10)
     await rocks.snapshots.take(rocks.machine)
-    assert [manifest.last_applied_index for manifest in DirectoryShelf(tmp_path / "snapshots").manifests()] == [10]
+    assert [manifest.last_applied_index for manifest in DiskSnapshotStorage(tmp_path / "snapshots").manifests()] == [10]
 
 
 async def test_a_disk_that_fails_stops_the_node(rocks: Node, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -430,7 +436,7 @@ async def test_a_disk_that_fails_stops_the_node(rocks: Node, monkeypatch: pytest
 
 
 async def described() -> tuple[snapshot.Manifest, Machine]:
-    node = Node(MemoryKeyValue(), MemoryShelf())
+    node = Node(MemoryKeyValue(), MemorySnapshotStorage())
     node.apply(30)
     return await node.snapshots.take(node.machine), node.machine
 
@@ -472,8 +478,8 @@ async def test_only_new_files_are_read_to_list_the_next_snapshot(
         read.append(path.name)
         return path.read_text()
 
-    monkeypatch.setattr(snapshots, "digest_of", digest_of)
-    shelf = DirectoryShelf(tmp_path)
+    monkeypatch.setattr(snapshots, "hash_file", digest_of)
+    shelf = DiskSnapshotStorage(tmp_path)
     for index in (5, 6):
         (tmp_path / str(index)).mkdir()
     (tmp_path / "5" / "000007.sst").write_text("old")

@@ -12,7 +12,7 @@ import pytest
 from cluster.runtime import exits
 from cluster.runtime.randomness import SeededEntropy
 from cluster.storage import layout, store
-from cluster.storage.kv import Batch, Delete, Family, KeyValue, MemoryKeyValue, Put
+from cluster.storage.kv import Delete, Family, KeyValue, KeyValueBatch, MemoryKeyValue, Put
 from cluster.storage.store import Store
 from swoosh import submission
 from swoosh.entry import DeliveredItem, Note, PassedOverItem, decode
@@ -62,8 +62,8 @@ def test_a_project_whose_id_begins_another_id_is_not_mixed_with_it(kv: KeyValue)
     gemini = told.machine(held).project("gemini")
     assert gemini is not None
     path, row = ("gemini-2", "meta"), b"a stranger's row"
-    batch = Batch()
-    store._put(batch, *layout.row(path), row)
+    batch = KeyValueBatch()
+    store._put_with_checksum(batch, *layout.row_key(path), row)
     kv.write(batch, sync=False)
     assert held.project("gemini") == gemini
 
@@ -89,21 +89,21 @@ def noting(held: Store, *notes: Note) -> None:
 
 def test_the_progress_of_an_outbox_is_stored_by_project_and_never_goes_back(kv: KeyValue) -> None:
     held = recorded(kv)
-    assert held.delivered("bubble", "apollo") == 0
+    assert held.delivered_seq("bubble", "apollo") == 0
     noting(held, DeliveredItem("bubble", (("apollo", 7), ("gemini", 2))), DeliveredItem("slurp", (("apollo", 3),)))
     noting(held, DeliveredItem("bubble", (("apollo", 5), ("gemini", 3))))
     for reader in (held, Store(kv)):
-        assert [reader.delivered("bubble", name) for name in ("apollo", "gemini", "gemini-2")] == [7, 3, 0]
-        assert reader.delivered("slurp", "apollo") == 3
+        assert [reader.delivered_seq("bubble", name) for name in ("apollo", "gemini", "gemini-2")] == [7, 3, 0]
+        assert reader.delivered_seq("slurp", "apollo") == 3
 
 
 def test_skipped_records_are_stored_with_the_admin_who_decided(kv: KeyValue) -> None:
     held = recorded(kv)
     left_out = PassedOverItem("bubble", "apollo", 256, "ed25519:root", "400: too long")
     noting(held, left_out)
-    assert list(Store(kv).passed_over("bubble")) == [left_out]
-    assert list(Store(kv).passed_over("slurp")) == []
-    assert held.delivered("bubble", "apollo") == 256
+    assert list(Store(kv).passed_over_records("bubble")) == [left_out]
+    assert list(Store(kv).passed_over_records("slurp")) == []
+    assert held.delivered_seq("bubble", "apollo") == 256
 
 
 def test_the_newest_hlc_covers_all_projects(kv: KeyValue) -> None:
@@ -156,7 +156,7 @@ def test_after_any_crash_the_log_gives_the_same_bytes(seed: int) -> None:
 
 def kv_write_barrier(kv: KeyValue) -> None:
     """What the journal's next sync does for the state: everything before it is durable."""
-    kv.write(Batch(), sync=True)
+    kv.write(KeyValueBatch(), sync=True)
 
 
 # --- damage -----------------------------------------------------------------------------------------------------------
@@ -167,7 +167,7 @@ def test_a_missing_row_is_found_by_the_state_hash() -> None:
     kv = MemoryKeyValue()
     held = recorded(kv)
     whole = held.project("apollo")
-    rows = list(kv.iterate(Family.PROJECT, *layout.under("apollo")))
+    rows = list(kv.iterate(Family.PROJECT, *layout.prefix_range("apollo")))
     found = 0
     for key, value in rows:
         overwrite(kv, Delete(Family.PROJECT, key))
@@ -186,7 +186,7 @@ def test_a_row_copied_from_another_key_is_refused() -> None:
     held = recorded(kv)
     (_, other), (here, _) = list(kv.iterate(Family.LEDGER))[:2]
     overwrite(kv, Put(Family.LEDGER, here, other))
-    project_id, idem_key = layout.path_of(here)
+    project_id, idem_key = layout.decode_row_path(here)
     with pytest.raises(Corrupt, match="ledger"):
         held.ledger(project_id, idem_key)
 
@@ -194,7 +194,7 @@ def test_a_row_copied_from_another_key_is_refused() -> None:
 def test_a_project_without_its_head_row_is_damaged_and_not_missing() -> None:
     kv = MemoryKeyValue()
     held = recorded(kv)
-    overwrite(kv, Delete(Family.HEAD, layout.named("apollo")))
+    overwrite(kv, Delete(Family.HEAD, layout.join_key("apollo")))
     with pytest.raises(Corrupt, match="head row"):
         held.project("apollo")
 
@@ -209,7 +209,7 @@ def test_damage_found_by_apply_is_raised_and_not_returned_as_a_refusal() -> None
     data = told.entries[upto][2]
     assert data is not None
     assert decode(data).items
-    overwrite(kv, Put(Family.HEAD, layout.named("apollo"), b"0000{}"))
+    overwrite(kv, Put(Family.HEAD, layout.join_key("apollo"), b"0000{}"))
     with pytest.raises(Corrupt):
         machine.apply(*told.entries[upto])
 
@@ -224,7 +224,7 @@ def noted(held: Store, project: str | None = None, signer: str | None = None) ->
 def test_refusals_are_found_by_project_and_signer_newest_first(kv: KeyValue) -> None:
     held = create(kv)
     for number, (project, signer) in enumerate([("a", "x"), ("b", "x"), ("a", "y"), ("a", "x")]):
-        held.reject(Refused(Code.WRONG_PHASE, (f"reason {number}",), project), number, signer)
+        held.record_refusal(Refused(Code.WRONG_PHASE, (f"reason {number}",), project), number, signer)
     found = noted(held, "a", "x")
     assert [note["reasons"] for note in found] == [["reason 3"], ["reason 0"]]
     assert found[0]["code"] == "WRONG_PHASE"
@@ -234,15 +234,15 @@ def test_refusals_are_found_by_project_and_signer_newest_first(kv: KeyValue) -> 
 
 
 def test_a_search_in_the_refusals_is_done_in_slices(kv: KeyValue, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(store, "REJECTIONS_A_SLICE", 3)
+    monkeypatch.setattr(store, "REJECTIONS_PER_SLICE", 3)
     held = create(kv)
     for number in range(7):
-        held.reject(Refused(Code.WRONG_PHASE, (str(number),), "a"), number)
+        held.record_refusal(Refused(Code.WRONG_PHASE, (str(number),), "a"), number)
     assert list(held.rejections("b", None)) == [[], [], []]
     assert [len(notes) for notes in held.rejections("a", None)] == [3, 3, 1]
     search = held.rejections("a", None)
     next(search)
-    held.reject(Refused(Code.WRONG_PHASE, ("meanwhile",), "a"), 7)
+    held.record_refusal(Refused(Code.WRONG_PHASE, ("meanwhile",), "a"), 7)
     later = [msgspec.json.decode(note)["at"] for notes in search for note in notes]
     assert later == [3, 2, 1, 0], "none twice, none left out"
 
@@ -254,14 +254,14 @@ def test_the_number_of_stored_refusals_is_limited_even_after_a_restart(
     held = create(kv)
     for number in range(12):
         held = Store(kv) if number == 7 else held
-        held.reject(Refused(Code.WRONG_PHASE, (str(number),)), number)
+        held.record_refusal(Refused(Code.WRONG_PHASE, (str(number),)), number)
     kept = [note["at"] for note in noted(held)]
     assert kept == [11, 10, 9, 8, 7]
 
 
 def test_refusals_change_no_hash(kv: KeyValue) -> None:
     held = recorded(kv)
-    held.reject(Refused(Code.WRONG_PHASE, ("no",), "apollo"), 1)
+    held.record_refusal(Refused(Code.WRONG_PHASE, ("no",), "apollo"), 1)
     assert history().machine(Store(kv)).cluster_hash == history().hashes[-1]
 
 
@@ -270,13 +270,13 @@ def test_refusals_change_no_hash(kv: KeyValue) -> None:
 
 def test_keys_are_unique_and_sort_like_their_parts() -> None:
     paths = [("a",), ("a", "council"), ("a", "execution", "tasks", "t\u00e9 1"), ("a-b", "meta"), ("b", "meta")]
-    keys = [layout.row(path)[1] for path in paths]
-    assert [layout.path_of(key) for key in keys] == paths
+    keys = [layout.row_key(path)[1] for path in paths]
+    assert [layout.decode_row_path(key) for key in keys] == paths
     assert sorted(keys) == keys
     places = [("a", 1), ("a", 2), ("a", 256), ("a-b", 1), ("b", 70_000)]
-    assert [layout.record_of(layout.record(*place)) for place in places] == places
-    assert sorted(layout.record(*place) for place in places) == [layout.record(*place) for place in places]
-    start, end = layout.passed_over_by("bubble")
-    assert start < layout.passed_over("bubble", "a", 2**63) < layout.passed_over("bubble", "b", 0) < end
-    assert not start <= layout.passed_over("slurp", "a", 1) < end
-    assert not start <= layout.delivered("bubble", "a") < end
+    assert [layout.decode_record_key(layout.record_key(*place)) for place in places] == places
+    assert sorted(layout.record_key(*place) for place in places) == [layout.record_key(*place) for place in places]
+    start, end = layout.passed_over_range("bubble")
+    assert start < layout.passed_over_key("bubble", "a", 2**63) < layout.passed_over_key("bubble", "b", 0) < end
+    assert not start <= layout.passed_over_key("slurp", "a", 1) < end
+    assert not start <= layout.delivery_key("bubble", "a") < end

@@ -13,7 +13,7 @@ from cluster.raft.journal import Journal
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import RocksKeyValue
-from cluster.storage.sync_marker import FileWitness, Mark
+from cluster.storage.sync_marker import FileWitness, SyncMark
 
 LIFE = b"0123456789abcdef"
 
@@ -25,11 +25,11 @@ def test_the_newest_mark_is_read_back(tmp_path: Path) -> None:
     witness = FileWitness.create(tmp_path / "witness")
     assert witness.read() is None
     for sequence in range(1, 6):
-        witness.write(Mark(LIFE, sequence))
-        assert witness.read() == Mark(LIFE, sequence)
+        witness.write(SyncMark(LIFE, sequence))
+        assert witness.read() == SyncMark(LIFE, sequence)
     witness.close()
     reopened = FileWitness.open(tmp_path / "witness")
-    assert reopened.read() == Mark(LIFE, 5)
+    assert reopened.read() == SyncMark(LIFE, 5)
     reopened.close()
 
 
@@ -37,13 +37,13 @@ def test_the_newest_mark_is_read_back(tmp_path: Path) -> None:
 def test_a_damaged_slot_does_not_affect_the_previous_mark(tmp_path: Path, damage: bytes) -> None:
     path = tmp_path / "witness"
     witness = FileWitness.create(path)
-    witness.write(Mark(LIFE, 6))
-    witness.write(Mark(LIFE, 7))
+    witness.write(SyncMark(LIFE, 6))
+    witness.write(SyncMark(LIFE, 7))
     witness.close()
     content = bytearray(path.read_bytes())
     path.write_bytes(content[:512] + damage)  # odd numbers live in the second slot
     reopened = FileWitness.open(path)
-    assert reopened.read() == Mark(LIFE, 6)
+    assert reopened.read() == SyncMark(LIFE, 6)
     reopened.close()
 
 
@@ -114,7 +114,7 @@ def cut_in_half(home: Path) -> None:
 def another_witness(home: Path) -> None:
     (home / "witness").unlink()
     witness = FileWitness.create(home / "witness")
-    witness.write(Mark(b"another life....", 5))
+    witness.write(SyncMark(b"another life....", 5))
     witness.close()
 
 

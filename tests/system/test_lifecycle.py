@@ -12,7 +12,7 @@ from chaos.live import LiveCluster
 from cluster.http.request import Limits
 from cluster.runtime.exits import ExitCode
 from cluster.storage import layout
-from cluster.storage.kv import Batch, RocksKeyValue
+from cluster.storage.kv import KeyValueBatch, RocksKeyValue
 from tests.system.conftest import Found
 
 VICTIM = "node-2"
@@ -31,8 +31,8 @@ async def refusal(cluster: LiveCluster) -> tuple[int, str]:
 async def test_a_node_whose_state_differs_from_its_hashes_is_damaged(found: Found) -> None:
     """A row that the head row covers is missing. No checksum of the store can detect that."""
     made = found()
-    kv, batch = RocksKeyValue.open(made.home(VICTIM) / "store"), Batch()
-    batch.delete(*layout.row(("@cluster", "settings")))
+    kv, batch = RocksKeyValue.open(made.home(VICTIM) / "store"), KeyValueBatch()
+    batch.delete(*layout.row_key(("@cluster", "settings")))
     kv.write(batch, sync=True)
     kv.close()
     code, reason = await refusal(made)

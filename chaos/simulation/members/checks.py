@@ -12,7 +12,7 @@ from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.process import Process
 from cluster.raft.driver import Role
 from cluster.storage import layout
-from cluster.storage.kv import Family, Tables
+from cluster.storage.kv import Family, MemoryTables
 from swoosh.machine import Applied
 from swoosh.regions.members import CANCELLED, SEALED
 
@@ -76,6 +76,6 @@ class MemberChecks(Checks):
                 self.broken("keys", f"the seal has not changed the rights of {name}")
 
 
-def _epoch_on(disk: Tables) -> int:
+def _epoch_on(disk: MemoryTables) -> int:
     stored = disk.get(Family.META, layout.EPOCH)
-    return 1 if stored is None else layout.number_of(stored[-8:])
+    return 1 if stored is None else layout.decode_number(stored[-8:])

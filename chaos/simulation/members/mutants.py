@@ -17,9 +17,9 @@ from cluster.node.change_readiness import ChangeReadiness
 from cluster.node.leader_work import LeaderWork
 from cluster.raft import journal
 from cluster.raft.driver import Raft
-from cluster.raft.elections import Elections
+from cluster.raft.elections import PreVote
 from cluster.raft.journal import Journal
-from cluster.raft.reads import Reads
+from cluster.raft.reads import LinearizableReads
 from cluster.raft.replica import Replica
 from swoosh.catalog import GUARDS, Context, passed
 from swoosh.regions import members
@@ -42,18 +42,18 @@ def _instead(owner: Any, name: str, replacement: Any) -> Callable[[], None]:
 def _nothing(*_: object) -> None: ...
 
 
-def _hand_out_uncommitted(raft: Raft, first: int, last: int) -> list[journal.Entry]:
+def _hand_out_uncommitted(raft: Raft, first: int, last: int) -> list[journal.RaftEntry]:
     return raft._journal[first - raft.first_index :] if first >= raft.first_index else []
 
 
-def _answer_reads(reads: Reads, reason: str) -> None:
+def _answer_reads(reads: LinearizableReads, reason: str) -> None:
     for read in reads._waiting:
-        read.settle(reads._core.raftLastApplied)
+        read.resolve(reads._core.raftLastApplied)
 
 
 def _vote_alone() -> None:
     def make(before_tick: Any) -> Any:
-        def campaign(elections: Elections) -> None:
+        def campaign(elections: PreVote) -> None:
             if elections._journal.epoch == 1:
                 before_tick(elections)
             else:
@@ -61,7 +61,7 @@ def _vote_alone() -> None:
 
         return campaign
 
-    wrap(Elections, "before_tick", make)
+    wrap(PreVote, "before_tick", make)
     wrap(Replica, "_SyncObj__connectedToAnyone", lambda _: lambda core: core.may_campaign)
 
 
@@ -73,7 +73,7 @@ def _begin_terms_anew() -> None:
 
         return forgetful
 
-    wrap(Journal, "enter", make)
+    wrap(Journal, "enter_configuration", make)
 
 
 def _keep_the_seal() -> None:
@@ -110,7 +110,9 @@ MUTANTS = {
         "a node that is no member takes part in Raft", _instead(Raft, "is_voter", True), MISSED
     ),
     "hand-out-uncommitted": Mutant(
-        "new nodes act on a seal that is not committed", _instead(Raft, "committed", _hand_out_uncommitted), UNCOMMITTED
+        "new nodes act on a seal that is not committed",
+        _instead(Raft, "read_committed", _hand_out_uncommitted),
+        UNCOMMITTED,
     ),
     "apply-after-the-seal": Mutant(
         "old members apply what follows the seal", _instead(Replica, "suspend", _nothing), OLD_LEADER
@@ -121,7 +123,9 @@ MUTANTS = {
         OLD_LEADER,
     ),
     "read-after-the-seal": Mutant(
-        "old members answer the reads that wait at the seal", _instead(Reads, "close", _answer_reads), OLD_LEADER
+        "old members answer the reads that wait at the seal",
+        _instead(LinearizableReads, "close", _answer_reads),
+        OLD_LEADER,
     ),
     "call-after-the-seal": Mutant(
         "a removed leader goes on calling outside systems", _instead(LeaderWork, "stop", _nothing), HANDS_OUT

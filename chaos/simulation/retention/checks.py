@@ -18,8 +18,8 @@ from chaos.simulation.retention.keys import KeyUses
 from cluster.integrity import stored
 from cluster.integrity.archive_check import ArchiveCheck
 from cluster.storage import archive, layout
-from cluster.storage.history import Entry
-from cluster.storage.kv import Batch, Family, KeyValue, MemoryKeyValue
+from cluster.storage.history import HistoryEntry
+from cluster.storage.kv import Family, KeyValue, KeyValueBatch, MemoryKeyValue
 from cluster.storage.store import Store
 from swoosh import entry as log_entry
 from swoosh.entry import NOTES, BatchItem
@@ -89,7 +89,7 @@ class RetentionChecks:
         host = process.host
         if applied.removals and not host.damaged and (manifests := host.shelf.manifests()):
             index = manifests[-1].last_applied_index
-            self._snapshots.setdefault(index, host.shelf.taken(index))
+            self._snapshots.setdefault(index, host.shelf.get_copy(index))
 
     def on_repeated(self, project: str) -> None:
         """A retry was answered with the outcome of its first attempt."""
@@ -135,8 +135,8 @@ class RetentionChecks:
     def _check_records(self, step: WalRecord, leaving: Sequence[tuple[WalRecord, bytes]]) -> None:
         project, archived = step.project, dict[int, bytes]()
         if needs_archive := self._policy(project).archive:
-            writers = [archive.Writer(self._context.cluster_id)]
-            found = archive.steps_of(self._systems.archive, writers, project, self._removed[project] + 1)
+            writers = [archive.ArchivingCluster(self._context.cluster_id)]
+            found = archive.read_steps(self._systems.archive, writers, project, self._removed[project] + 1)
             archived = {each.seq: each.step.record for each in found}
         for record, data in leaving:
             self._check_age(step, _place(record), _stamp_ms(record))
@@ -148,8 +148,8 @@ class RetentionChecks:
 
     def _check_tasks(self, step: WalRecord, names: Sequence[str]) -> None:
         project, folder = step.project, self._systems.archive
-        files = archive.task_files(folder, self._context.cluster_id, project)
-        archived = {name for _, path in files for name in archive.tasks_in(folder, path)}
+        files = archive.list_task_files(folder, self._context.cluster_id, project)
+        archived = {name for _, path in files for name in archive.read_tasks(folder, path)}
         for name in names:
             self._check_age(step, f"task {name} of {project}", self._finished_ms.get((project, name), _stamp_ms(step)))
             if self._policy(project).archive and name not in archived:
@@ -165,7 +165,7 @@ class RetentionChecks:
 
     def at_the_end(self, hosts: Sequence[NodeHost], applied: Mapping[int, Applied], rows: Mapping[int, bytes]) -> None:
         """``hosts`` are the members, ``applied`` has what each entry has changed, and ``rows`` its row in the log."""
-        found = stored.subject(hosts[0].kv, self._context.chart)
+        found = stored.open_for_check(hosts[0].kv, self._context.chart)
         for fault in self._wrong_rows(found.store):
             self._broken("removed otherwise", f"{hosts[0].name}: {fault}")
         for host in hosts:
@@ -191,7 +191,7 @@ class RetentionChecks:
                 if (key and key.seq) != (keeper and keeper.seq):
                     yield f"the key of {_place(record)} is {'missing or differs' if keeper else 'still there'}"
 
-    def _check_bytes(self, entries: Sequence[Entry], applied: Mapping[int, Applied]) -> None:
+    def _check_bytes(self, entries: Sequence[HistoryEntry], applied: Mapping[int, Applied]) -> None:
         """No signed proposal is applied twice, however late it arrives again."""
         first: dict[bytes, int] = {}
         for index, _, data in entries:
@@ -204,20 +204,20 @@ class RetentionChecks:
                 if is_new and first.setdefault(proposal, index) != index:
                     self._broken("old bytes applied again", f"at {first[proposal]} and at {index}: {proposal!r:.300}")
 
-    def _check_replay(self, found: stored.Subject, entries: Sequence[Entry]) -> None:
+    def _check_replay(self, found: stored.StoreUnderCheck, entries: Sequence[HistoryEntry]) -> None:
         """Replay from a snapshot that the nodes may have deleted since, along with the log after it."""
         if not self._snapshots:
             return
         base = self._context.chance.pick(sorted(self._snapshots), "replay")
-        replay = found.replay(Store(self._snapshots[base]))
+        replay = found.create_replay(Store(self._snapshots[base]))
         for entry in entries:
             if entry[0] > base:
                 replay.apply(*entry)
-        if (replayed := replay.machine.cluster_hash) != (held := found.machine().cluster_hash):
+        if (replayed := replay.machine.cluster_hash) != (held := found.create_machine().cluster_hash):
             self._broken("replay differs", f"from snapshot {base} it gives {replayed}, but the nodes have {held}")
         self.counts[REPLAYED] += 1
 
-    def _check_archive(self, found: stored.Subject) -> None:
+    def _check_archive(self, found: stored.StoreUnderCheck) -> None:
         """As `swoosh verify --archive` does. Each removal was checked against the archive when it happened."""
         check = ArchiveCheck(found, self._systems.archive)
         check.run()
@@ -229,12 +229,12 @@ class RetentionChecks:
             self._broken("verify archive", f"it shows {check.records} of {removed} records: {check.unchecked}")
 
 
-def _entries(rows: Mapping[int, bytes]) -> list[Entry]:
-    log, batch = MemoryKeyValue(), Batch()
+def _entries(rows: Mapping[int, bytes]) -> list[HistoryEntry]:
+    log, batch = MemoryKeyValue(), KeyValueBatch()
     for index, row in rows.items():
-        batch.put(Family.LOG, layout.number(index), row)
+        batch.put(Family.LOG, layout.encode_number(index), row)
     log.write(batch, sync=True)
-    return list(stored.log(log, min(rows), max(rows)))
+    return list(stored.read_log(log, min(rows), max(rows)))
 
 
 def _stamp_ms(record: WalRecord) -> int:

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from chaos.simulation.mutants import Mutant, wrap
 from chaos.simulation.process import CURRENT
-from cluster.integrity.replay import Replay
+from cluster.integrity.replay import LogReplay
 from cluster.node.cleanup import Cleanup
 from cluster.providers.remover import Remover
 from cluster.storage.store import Store
@@ -28,7 +28,7 @@ def _remove_less_on_one_node() -> None:
 
         return remove
 
-    wrap(Store, "_remove", make)
+    wrap(Store, "_remove_records", make)
 
 
 def _erase_less_on_one_node() -> None:
@@ -47,7 +47,7 @@ def _replay_without_the_period() -> None:
 
         return apply
 
-    wrap(Replay, "apply", make)
+    wrap(LogReplay, "apply", make)
 
 
 def _forget_all_keys_with_a_removal() -> None:

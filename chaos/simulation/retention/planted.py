@@ -18,7 +18,7 @@ def places(host: NodeHost, project: str) -> Iterator[str]:
     text = text_of(project).encode()
     yield from (f"the store's {family.value}" for family in _families(host.kv, text))
     for index in (manifest.last_applied_index for manifest in host.shelf.manifests()):
-        yield from (f"{family.value} of snapshot {index}" for family in _families(host.shelf.taken(index), text))
+        yield from (f"{family.value} of snapshot {index}" for family in _families(host.shelf.get_copy(index), text))
 
 
 def _families(kv: KeyValue, text: bytes) -> list[Family]:
