@@ -56,7 +56,7 @@ def test_a_bundle_contains_no_password_of_several_lines(quotes: str) -> None:
 def test_half_a_line_is_left_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(debug, "LOG_BYTES_MAX", 12)
     (tmp_path / "log").write_text("password = CANARY\nlast\n")
-    assert debug._end_loan(tmp_path / "log") == b"last\n"
+    assert debug._end(tmp_path / "log") == b"last\n"
 
 
 @pytest.mark.parametrize(
