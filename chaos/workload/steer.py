@@ -97,6 +97,8 @@ def _lift_holds(solo: Solo, r: ProjectRegions) -> Move | None:
         return Move("POLICY_QUARANTINE_RELEASED", {"reason": "looked at", "findings": named})
     if r.pause.phase == "PAUSED":
         return Move("CONTROL_RESUMED", {"reason": "go on"})
+    if r.tasks.rules.paused:
+        return Move("AGENTS_RESUMED", signer="op")
     if r.license.phase == "EXPIRED":
         return Move("LICENSE_RENEWED", facts=(license_fact(solo),))
     if r.boot.phase == "UNINITIALIZED":

@@ -16,7 +16,7 @@ from random import Random
 import pytest
 
 from chaos.workload.solo import CHART, Solo, the_chart
-from chaos.workload.steer import await_window, step
+from chaos.workload.steer import agreement, await_window, drive, step
 from swoosh import wal
 from swoosh.chart import Chart, Transition, load_chart
 from swoosh.outcome import Accepted
@@ -28,6 +28,7 @@ WALKS = [(seed, *kind) for seed in range(1, 5) for kind in KINDS]
 EDGES_PER_STATE, ATTEMPTS = 3, 8
 LOOK_EVERY = 8
 MOVES_MAX = 150
+SHORT_PLAN = {"tasks": {"t0": "work"}, "plan_ms": 1_000}
 
 
 def leads_on(at: At) -> None:
@@ -38,7 +39,8 @@ def leads_on(at: At) -> None:
         assert isinstance(outcome, Accepted), f"blocked after {[each.transition for each in made]}: {outcome}"
         made.append(outcome)
         assert len(made) < MOVES_MAX, f"no next window: {[each.transition for each in made]}"
-    if at.r.pause.phase != "PAUSED" and not at.r.environment.withdrawn_by and at.seats > 1:
+    is_paused = at.r.pause.phase == "PAUSED" or at.r.tasks.rules.paused
+    if not is_paused and not at.r.environment.withdrawn_by and at.seats > 1:
         assert at.solo.principals["op"] not in {wal.decode(data).signer for data in since(at.solo, fork)}
 
 
@@ -66,6 +68,17 @@ def beginning(seed: int, seats: int, source: str, chart: Chart | None = None) ->
     return At(solo, Random(f"{seed}/{seats}/{source}"), seats)
 
 
+def review_with_a_claimed_task() -> At:
+    """Return a project whose review began at the plan's deadline, while a task was claimed. Walks rarely get there."""
+    at = beginning(0, 1, "always_open")
+    drive(at.solo, lambda r: r.lifecycle.phase == "EXECUTION", seats=1)
+    at.solo.propose("EXECUTION_PLAN_LOCKED", agreement(at.r) | {"plan_hash": at.fresh_name("plan"), **SHORT_PLAN})
+    step(at.solo, seats=1)
+    at.solo.tick(2_000)
+    assert isinstance(at.solo.propose("EXECUTION_REVIEW_OPENED"), Accepted)
+    return at
+
+
 @pytest.mark.system
 @pytest.mark.parametrize(
     ("seed", "seats", "source"),
@@ -84,6 +97,8 @@ def test_every_phase_and_transition_of_the_chart_is_reachable() -> None:
     edges that begin there, the least tried ones first."""
     rows = the_chart().project.transitions
     missed, tries = {(row.name, phase) for row in rows.values() for phase in row.sources}, Counter[Edge]()
+    for name in ("EXECUTION_TASK_COMPLETED", "EXECUTION_TASK_COMPLETED_LATE", "EXECUTION_TASK_RELEASED"):
+        missed.difference_update(towards(review_with_a_claimed_task(), rows[name]))
     for seed, seats, source in WALKS:
         at = beginning(seed, seats, source)
         for edge in walk(at):
