@@ -260,7 +260,7 @@ project:
       from: [ELECT]
       to: ELECT
       by: [agent, operator]
-      guards: [role_open, agent_welcome]
+      guards: [role_open, agent_welcome, claimant_has_key]
       inputs: RoleClaim
       entry: claims.role
       unseen: true
@@ -314,6 +314,29 @@ project:
       effect: clear_council_v2
       aliases: [RE_ELECT]
       why: Removes all members from the council, and begins a new election.
+    COUNCIL_BOARD_SET:
+      region: council
+      from: [PLAN_ROLES, ELECT, TOOLING_SYNC, READY]
+      to: {PLAN_ROLES: PLAN_ROLES, ELECT: ELECT, TOOLING_SYNC: TOOLING_SYNC, READY: READY}
+      asks: {execution: [IDLE, PLAN]}
+      by: [operator, proposer]
+      guards: [board_choice_sound]
+      inputs: BoardChoice
+      unseen: true
+      logged: [on_board, brief_owner]
+      effect: set_board_rule
+      why: An operator lets the council work on the board, or takes that back. It also sets the brief's owner and the deadlines.
+    COUNCIL_SEAT_CLAIMED:
+      region: council
+      from: [TOOLING_SYNC, READY]
+      to: ELECT
+      by: [agent]
+      guards: [seat_vacant, agent_welcome, claimant_has_key]
+      inputs: RoleClaim
+      unseen: true
+      logged: [role, agent]
+      effect: claim_seat
+      why: An agent claims the seat of an absent member, or an open one, in a council on the board. An election confirms that.
 
     ENVIRONMENT_CAPACITY_ALLOCATED:
       region: environment
@@ -385,6 +408,16 @@ project:
       effect: return_to_service
       aliases: [GREEN]
       why: The environment is healthy, and ready for the named content. If an operator took it out of service, an operator must sign.
+    ENVIRONMENT_TRIAL_RECORDED:
+      region: environment
+      from: [ALLOCATE, PROVISION, HEALTHCHECK, READY, DEGRADED]
+      to: {ALLOCATE: ALLOCATE, PROVISION: PROVISION, HEALTHCHECK: HEALTHCHECK, READY: READY, DEGRADED: DEGRADED}
+      guards: [setup_current]
+      inputs: TrialReport
+      unseen: true
+      logged: [passed]
+      effect: record_trial
+      why: Records whether the board's setup command works. A council on the board locks no plan until it has passed.
     ENVIRONMENT_DEGRADED:
       region: environment
       from: [HEALTHCHECK, READY, DEGRADED]
@@ -422,7 +455,7 @@ project:
       from: [PLAN]
       to: WORK
       also: {results: OPEN}
-      guards: [regions_ready, hashes_match]
+      guards: [plan_has_own_tasks, regions_ready, hashes_match]
       inputs: PlanLock
       effect: lock_plan_v2
       window: plan
@@ -487,7 +520,7 @@ project:
       region: execution
       from: [WORK]
       to: REVIEW
-      guards: [pins_hold, tasks_done_or_deadline]
+      guards: [plan_has_own_tasks, pins_hold, tasks_done_or_deadline]
       inputs: Nothing
       effect: open_review
       window: review
@@ -509,7 +542,7 @@ project:
       from: [REVIEW]
       to: WORK
       by: [proposer, agent, operator]
-      guards: [pins_hold, rejections_threshold_v3]
+      guards: [plan_has_own_tasks, pins_hold, rejections_threshold_v3]
       inputs: Nothing
       effect: reopen_rejected_v3
       window: review
@@ -518,7 +551,7 @@ project:
       region: execution
       from: [REVIEW]
       to: REVERB
-      guards: [pins_hold, approvals_threshold_v3]
+      guards: [plan_has_own_tasks, pins_hold, approvals_threshold_v3]
       inputs: Nothing
       effect: accept_work
       window: reverb
@@ -529,7 +562,7 @@ project:
       from: [REVERB]
       to: REVERB
       by: [agent, proposer, operator]
-      guards: [pins_hold, artifact_hashes]
+      guards: [plan_has_own_tasks, pins_hold, artifact_hashes]
       inputs: Artifacts
       unseen: true
       effect: record_submission
@@ -540,11 +573,74 @@ project:
       from: [REVERB]
       to: PLAN
       also: {results: OPEN}
-      guards: [new_window]
+      guards: [plan_has_own_tasks, new_window]
       inputs: Nothing
       effect: next_window_v2
       aliases: [NEXT_WINDOW]
       why: Ends the cycle, and keeps its tasks as results. The next one begins with planning, in a new time window.
+    CYCLE_PLAN_LOCKED:
+      region: execution
+      from: [PLAN]
+      to: WORK
+      guards: [council_on_board, regions_ready, hashes_match, setup_passed, tasks_plannable]
+      inputs: CyclePlan
+      unseen: true
+      logged: [cycle, tasks]
+      effect: lock_cycle_plan
+      window: plan
+      why: A council on the board locks the tasks that can begin, and all that are running or submitted. Members may now claim them.
+    CYCLE_REVIEW_OPENED:
+      region: execution
+      from: [WORK]
+      to: REVIEW
+      guards: [council_on_board, pins_hold, work_over]
+      inputs: Nothing
+      unseen: true
+      effect: open_cycle_review
+      window: review
+      why: No planned task is running or can be claimed, or the deadline has passed. Running attempts go on.
+    CYCLE_WORK_ACCEPTED:
+      region: execution
+      from: [REVIEW]
+      to: REVERB
+      also: {tasks: OPEN}
+      guards: [council_on_board, pins_hold, review_over, work_approved]
+      inputs: AcceptedWork
+      unseen: true
+      logged: [submissions.task]
+      effect: accept_cycle_work
+      window: reverb
+      why: Accepts the approved submissions, which are then merged or become pull requests. No other step accepts a council's work.
+    CYCLE_SUBMITTED:
+      region: execution
+      from: [REVERB]
+      to: REVERB
+      guards: [council_on_board, merges_over, work_to_submit]
+      inputs: Nothing
+      unseen: true
+      effect: submit_cycle_work
+      window: reverb
+      why: Submits the cycle's commits and pull requests for curation.
+    CYCLE_ENDED:
+      region: execution
+      from: [REVERB]
+      to: PLAN
+      also: {results: OPEN}
+      guards: [council_on_board, new_window, merges_over, work_submitted]
+      inputs: Nothing
+      unseen: true
+      effect: complete_cycle
+      why: Ends the cycle in a new time window, and records what it has delivered. Unfinished tasks join a later plan.
+    CYCLE_INTERRUPTED:
+      region: execution
+      from: [WORK, REVIEW]
+      to: PLAN
+      also: {results: OPEN}
+      guards: [council_on_board, members_replaced]
+      inputs: Nothing
+      unseen: true
+      effect: interrupt_cycle
+      why: Ends the cycle early, because a replacement was seated. Its tasks join the next plan with their work.
     RESULTS_REMOVED:
       region: results
       from: [OPEN]
@@ -600,6 +696,17 @@ project:
       unseen: true
       effect: set_task_rules_v2
       why: An operator sets the branch for accepted work, the check that it must pass, and the number of approvals that it needs.
+    TASK_BRANCHES_SET:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [base_unset]
+      inputs: BoardBranches
+      unseen: true
+      logged: [base, target]
+      effect: set_branches
+      why: Sets the branches of a board that has none, such as that of a project which a webhook has created.
     TASK_RULES_CHANGED:
       region: tasks
       from: [OPEN]
@@ -614,7 +721,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [agent, operator]
-      guards: [task_ready, agents_unpaused, budget_left]
+      guards: [task_ready, agents_unpaused, budget_left, council_allows_claim]
       inputs: TaskClaim
       entry: entries.task
       unseen: true
@@ -655,14 +762,14 @@ project:
       entry: entries.task
       unseen: true
       logged: [task, commit]
-      effect: finish_task_with_evidence
+      effect: finish_task_with_evidence_v2
       why: The agent hands in its work, as a commit or as a link to the result.
     TASK_DONE_LATE:
       region: tasks
       from: [OPEN]
       to: OPEN
       by: [agent]
-      guards: [signed_for_caller, task_held_last]
+      guards: [signed_for_caller, task_held_last, board_without_council]
       inputs: TaskWork
       entry: entries.task
       unseen: true
@@ -710,12 +817,12 @@ project:
       from: [OPEN]
       to: OPEN
       by: [agent, operator]
-      guards: [verdict_awaited, judged_by_another, judged_by_no_author, plan_fits]
+      guards: [verdict_awaited, judged_by_another, judged_by_no_author, plan_fits, judge_seated]
       inputs: VerdictWithCommands
       entry: entries.task
       unseen: true
       logged: [task, verdict]
-      effect: judge_task_v4
+      effect: judge_task_v5
       why: A reviewer approves or rejects the submission. Except for operators, nobody may judge work that they wrote part of.
     TASK_PUSH_ALLOWED:
       region: tasks

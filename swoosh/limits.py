@@ -47,6 +47,7 @@ ELECTORS_MAX = 64
 TOOLS_MAX = 64
 ASSETS_MAX = 1_000
 TASKS_MAX = 10_000  # tasks of a plan, or unfinished tasks of a board that WHOOSH's callers have not completed
+PLANNED_TASKS_MAX = 256  # tasks of the board in one plan of a council
 FINDINGS_MAX = 64
 RELEASES_KEPT = 256
 REMOVALS_KEPT = 64

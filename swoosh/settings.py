@@ -16,6 +16,7 @@ from swoosh.facts import KINDS
 DAY_MS = 24 * 3600 * 1000
 WINDOW_CLASSES = ("plan", "work", "review", "reverb")
 REVIEW_REQUIRED, REVIEW_OPTIONAL = "required", "optional"
+TASKS_IN_PLAN, TASKS_ON_BOARD = "plan", "board"
 AMPLITUDE_MAX = 1_000
 _AMPLITUDE_SINCE = 7
 
@@ -144,6 +145,14 @@ SETTINGS: dict[str, Setting] = {
         "",
         "required: a council's tasks need approvals; optional: as in WHOOSH, they pass unless somebody rejects them",
         _one_of(REVIEW_REQUIRED, REVIEW_OPTIONAL),
+        since=7,
+    ),
+    "council_tasks": Setting(
+        TASKS_IN_PLAN,
+        "",
+        "where new councils have their tasks; plan: in their plans, as WHOOSH's agents need; board: on the board, "
+        "where coding agents work",
+        _one_of(TASKS_IN_PLAN, TASKS_ON_BOARD),
         since=7,
     ),
     "auto_rejoin": Setting(

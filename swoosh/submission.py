@@ -18,6 +18,8 @@ from swoosh.wal import WalRecord
 
 SCHEMA = "swoosh.submission.v1"
 SUBMITTED = "EXECUTION_SUBMITTED"
+SUBMITTING = (SUBMITTED, "CYCLE_SUBMITTED")
+"""The transitions that have a submission record."""
 
 
 class Artifact(msgspec.Struct, frozen=True):
@@ -27,11 +29,21 @@ class Artifact(msgspec.Struct, frozen=True):
     content_hash: str
 
 
+class Delivered(msgspec.Struct, frozen=True):
+    """One task that a council on the board has delivered. ``DeliveredWork`` explains the fields."""
+
+    task: str
+    commit: str
+    merged: str
+    pull_request: str
+
+
 class SubmissionRecord(msgspec.Struct, frozen=True):
     """A submission: the signer, the artifacts, the plan and the window.
 
     ``content_hash`` is the typed hash of the artifacts' hashes in the order given, ``decision`` the id of the Decision
-    Record that justifies it, ``evidence`` as the submitter gave it.
+    Record that justifies it, ``evidence`` as the submitter gave it. A council on the board lists the commits and pull
+    requests that it has ``delivered``, and that list is its artifact.
     """
 
     schema: str
@@ -46,11 +58,12 @@ class SubmissionRecord(msgspec.Struct, frozen=True):
     window_id: str
     hlc: str
     decision: str
+    delivered: tuple[Delivered, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 def derive(record: WalRecord, dr_id: str, after: Project) -> SubmissionRecord | None:
     """The submission that ``record`` accepted, from the state ``after`` it; None if it accepted something else."""
-    if record.transition_name != SUBMITTED or not isinstance(after.regions, ProjectRegions):
+    if record.transition_name not in SUBMITTING or not isinstance(after.regions, ProjectRegions):
         return None
     submitted = after.regions.execution.submissions[-1]
     artifacts = [Artifact(_artifact_address(record, each), each) for each in submitted.artifacts]
@@ -67,6 +80,8 @@ def derive(record: WalRecord, dr_id: str, after: Project) -> SubmissionRecord | 
         "hlc": record.hlc,
         "decision": dr_id,
     }
+    if (plan := after.regions.execution.plan) and plan.board:
+        fields["delivered"] = tuple(Delivered(*msgspec.structs.astuple(each)) for each in plan.board.delivered)
     return SubmissionRecord(submission_id=PREFIX + digest_hex("submission", canonical.encode(fields)), **fields)
 
 
@@ -81,7 +96,7 @@ def check(data: bytes | None, record: WalRecord, dr_id: str) -> None:
     Raises:
         Corrupt: it is missing or should not exist, its id does not match its content, or it names another decision.
     """
-    if (data is not None) != (record.transition_name == SUBMITTED):
+    if (data is not None) != (record.transition_name in SUBMITTING):
         raise Corrupt(f"{record.transition_name} has {'no' if data is None else 'a'} submission record")
     if data is None:
         return

@@ -18,8 +18,10 @@ from cluster.http.state import sliced
 from cluster.node.boards import BoardVersions, IndexedBoards, ProjectsWithBoards, board_version
 from cluster.node.node import Node
 from swoosh import state
+from swoosh.board_council import BoardCouncil
 from swoosh.client.task_index import LISTED_STATES, Group, first_in_state, index_of
 from swoosh.client.tasks import Seen, Snapshot
+from swoosh.council_description import describe_council
 from swoosh.errors import Malformed
 from swoosh.machine import Applied
 
@@ -55,7 +57,8 @@ def follow(app: web.Application, node: Node) -> None:
 async def get_board(request: web.Request) -> web.Response:
     """What has changed on a board since the version `since`; the whole board if this node does not know it."""
     project = await project_with_tasks(request)
-    pieces = changes(request.app[VERSIONS], project, request.query.get("since", ""), provenance(request))
+    since, council = request.query.get("since", ""), council_of(request.app[NODE], project)
+    pieces = changes(request.app[VERSIONS], project, council, since, provenance(request))
     return responses.record(sliced(request.app[NODE].clock, pieces))
 
 
@@ -83,9 +86,16 @@ def with_tasks(project: state.Project) -> state.Project:
     return project
 
 
-async def snapshot_of(app: web.Application, project: state.Project, *, keep: bool = True) -> Snapshot:
-    """The project's board with its index; see ``IndexedBoards``."""
-    return await in_slices(app[INDEXED].build_snapshot(project, keep=keep), app[NODE].clock.sleep)
+def council_of(node: Node, project: state.Project, at_ms: int | None = None) -> BoardCouncil | None:
+    """Return the council that works on the project's board, as it is now or was at an earlier time."""
+    now_ms = node.clock.wall_us() // 1000 if at_ms is None else at_ms
+    return describe_council(state.as_project(project.regions), node.machine.registry, now_ms)
+
+
+async def snapshot_of(app: web.Application, project: state.Project, *, at_ms: int | None = None) -> Snapshot:
+    """The project's board with its index; see ``IndexedBoards``. An earlier state has its time, and is not cached."""
+    building = app[INDEXED].build_snapshot(project, council_of(app[NODE], project, at_ms), keep=at_ms is None)
+    return await in_slices(building, app[NODE].clock.sleep)
 
 
 async def projects_with_boards(app: web.Application) -> ProjectsWithBoards:
@@ -105,7 +115,9 @@ def first_of_each_state(board: Seen, each: int) -> list[str]:
     return [name for listed in LISTED_STATES for name in first_in_state(board.tasks, listed, each)]
 
 
-def changes(versions: BoardVersions, project: state.Project, since: str, as_of: dict[str, object]) -> Iterator[bytes]:
+def changes(
+    versions: BoardVersions, project: state.Project, council: BoardCouncil | None, since: str, as_of: dict[str, object]
+) -> Iterator[bytes]:
     """The answer to `GET /board`, in pieces. ``as_of`` says who answers."""
     board, known = state.as_project(project.regions).tasks, versions.find(project, since)
     head = {**as_of, "whole": known is None}
@@ -113,9 +125,8 @@ def changes(versions: BoardVersions, project: state.Project, since: str, as_of: 
         head["queue"] = board.queue or state.MergeQueue()
     if known is None or known.usage != board.usage:
         head["usage"] = board.usage or state.ProjectUsage()
-    return _pieces(
-        project, head, board.entries.entries() if known is None else board.entries.changes_since(known.entries)
-    )
+    tasks = board.entries.entries() if known is None else board.entries.changes_since(known.entries)
+    return _pieces(project, council, head, tasks)
 
 
 def excerpt(
@@ -126,7 +137,7 @@ def excerpt(
     shown = list(dict.fromkeys([*(name for name in names if name in tasks), *first_of_each_state(board, each)]))
     numbers = {"counts": counts_of(board), "finished": board.totals.finished, "removed": board.totals.removed}
     head = {**as_of, **numbers, "shown": shown, "queue": snapshot.queue, "usage": snapshot.usage}
-    return _pieces(project, head, _with_related(tasks, shown, index_of(tasks).names(Group.CONFLICTED)))
+    return _pieces(project, board.council, head, _with_related(tasks, shown, index_of(tasks).names(Group.CONFLICTED)))
 
 
 def _with_related(
@@ -144,11 +155,18 @@ def _with_related(
 
 
 def _pieces(
-    project: state.Project, head: dict[str, object], tasks: Iterable[tuple[str, state.BoardTask | None]]
+    project: state.Project,
+    council: BoardCouncil | None,
+    head: dict[str, object],
+    tasks: Iterable[tuple[str, state.BoardTask | None]],
 ) -> Iterator[bytes]:
     regions, remaining = state.as_project(project.regions), iter(tasks)
     about = {"project": project.id, "version": board_version(project), "hlc_last": regions.hlc_last.hlc}
-    always = {"rules": regions.tasks.rules, "pools": regions.tasks.pools or {}}
+    always = {
+        "rules": regions.tasks.rules,
+        "pools": regions.tasks.pools or {},
+        **({"council": council} if council else {}),
+    }
     yield msgspec.json.encode({**about, **head, **always})[:-1] + b',"tasks":{'
     separator = b""
     while piece := dict(islice(remaining, state.PIECE_ENTRIES)):

@@ -43,7 +43,7 @@ async def get_view(request: web.Request) -> web.Response:
     make_view = view_for(request.path.rpartition("/")[2], request.query)
     project = await (_earlier_project(request) if is_earlier else project_with_tasks(request))
     now_ms = HLC.parse(project.regions.hlc_last.hlc).ms if is_earlier else node.clock.wall_us() // 1000
-    snapshot = await snapshot_of(request.app, project, keep=not is_earlier)
+    snapshot = await snapshot_of(request.app, project, at_ms=now_ms if is_earlier else None)
     source = Source(project.id, snapshot, now_ms, names=_Names(node.machine.registry.cluster.identities.entries))
     try:
         view = await in_slices(make_view(source), node.clock.sleep)

@@ -9,6 +9,7 @@ from collections import OrderedDict
 from collections.abc import Generator
 from itertools import islice
 
+from swoosh.board_council import BoardCouncil
 from swoosh.client.board_view import in_order_of_addition
 from swoosh.client.task_index import IndexedTasks, TaskIndex
 from swoosh.client.tasks import Seen, Snapshot
@@ -83,7 +84,9 @@ class IndexedBoards:
         """Drop the cached tasks of a project's board."""
         self._latest.pop(project_id, None)
 
-    def build_snapshot(self, project: Project, *, keep: bool = True) -> Generator[None, None, Snapshot]:
+    def build_snapshot(
+        self, project: Project, council: BoardCouncil | None = None, *, keep: bool = True
+    ) -> Generator[None, None, Snapshot]:
         """Build a snapshot of the project's board, and yield between steps so that the caller can do other work.
 
         Later calls do not change the result. With ``keep``, the next call for this project costs only as much as the
@@ -97,7 +100,7 @@ class IndexedBoards:
         if keep:
             self._latest[project.id] = board.entries, tasks
         queue, usage = board.queue or MergeQueue(), board.usage or ProjectUsage()
-        return Snapshot(Seen(board.rules, tasks), queue, usage, board.pools or {})
+        return Snapshot(Seen(board.rules, tasks, council), queue, usage, board.pools or {})
 
 
 def _apply_changes(

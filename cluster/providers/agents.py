@@ -302,14 +302,14 @@ def _summarize_errors(errors: Mapping[str, str]) -> str:
 def find_forming_council(leadership: Leadership, project_id: str) -> FormingCouncil | None:
     """Return the council that the cluster is forming for a project.
 
-    Return None if there is no such council, or if its roles cannot be claimed now.
+    Return None if there is no such council, if it works on the board, or if its roles cannot be claimed now.
     """
     project = leadership.machine.project(project_id)
     regions = None if project is None else project.regions
     if project is None or not isinstance(regions, ProjectRegions):
         return None
     council, gates = regions.council, leadership.machine.chart.project.transitions[CLAIMED].gates
-    if council.phase != "ELECT" or council.formation is None:
+    if council.phase != "ELECT" or council.formation is None or council.board:
         return None
     approval_poll = poll(project_id, council, quorum.APPROVE, leadership.registry.cluster.identities.entries.get)
     if isinstance(approval_poll, Refused) or any(closing_phase(gate.closed_while, project) for gate in gates):

@@ -42,7 +42,7 @@ class DecisionRecordSource(RecordSource):
         evidence = [text for text in document["evidence"] if text.startswith((addresses.UCXL, addresses.BUBBLE))]
         if evidence:
             links["evidence"] = evidence
-        if document["transition"] == submission.SUBMITTED:
+        if document["transition"] in submission.SUBMITTING:
             links["submission"] = [submission.ucxl_address(document["project"], seq)]
         return links
 

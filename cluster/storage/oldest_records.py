@@ -39,7 +39,7 @@ def iterate_oldest_steps(store: Store, project: str) -> Iterator[tuple[StoredSte
             raise Corrupt(f"{project} seq {seq} does not continue the chain of records")
         previous, dr_id = wal.record_hash(data), decode_decision_id(decided)
         ledger = idempotency.digest_after(ledger, record.idem_key, idempotency.entry_of(record, previous, dr_id))
-        submitted = store.submission(project, seq) if record.transition_name == submission.SUBMITTED else None
+        submitted = store.submission(project, seq) if record.transition_name in submission.SUBMITTING else None
         stamp_ms, state_hash = record.timestamp // 1000, record.state_post_hash
         ends = RemovedRecords(seq, record.index, stamp_ms, record.hlc, previous, dr_id, state_hash, ledger)
         yield StoredStep(data, decided, submitted), ends

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from swoosh.board_council import BoardCouncil
 from swoosh.client.answers import ClientError, Rejected, Stamped
 from swoosh.client.client import Client
 from swoosh.client.task_index import IndexedTasks
@@ -23,7 +24,7 @@ READS_UNTIL_RETRY = 50
 
 
 class BoardVersion(NamedTuple):
-    """The board at one version. Nobody may change ``tasks``."""
+    """The board at one version. Nobody may change ``tasks``. The version does not cover the ``council``."""
 
     version: str
     rules: TaskRules
@@ -31,6 +32,7 @@ class BoardVersion(NamedTuple):
     queue: MergeQueue
     usage: ProjectUsage
     pools: Mapping[str, AgentPool]
+    council: BoardCouncil | None = None
 
 
 class _Changes(Stamped, frozen=True):
@@ -43,6 +45,7 @@ class _Changes(Stamped, frozen=True):
     queue: MergeQueue | None = None
     usage: ProjectUsage | None = None
     pools: dict[str, AgentPool] = msgspec.field(default_factory=dict)
+    council: BoardCouncil | None = None
 
 
 _EMPTY = BoardVersion("", TaskRules(), IndexedTasks.of({}), MergeQueue(), ProjectUsage(), {})
@@ -121,7 +124,7 @@ def _applied(known: BoardVersion, changes: _Changes) -> BoardVersion:
     base = _EMPTY if changes.whole else known
     tasks = _with_changes(base.tasks, changes.tasks) if changes.tasks else base.tasks
     queue, usage = changes.queue or base.queue, changes.usage or base.usage
-    return BoardVersion(changes.version, changes.rules, tasks, queue, usage, changes.pools)
+    return BoardVersion(changes.version, changes.rules, tasks, queue, usage, changes.pools, changes.council)
 
 
 def _with_changes(tasks: IndexedTasks, changes: Mapping[str, BoardTask | None]) -> IndexedTasks:

@@ -12,11 +12,12 @@ call with its ``idem_key``.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Self
 
 import msgspec
 
 from swoosh import statements
+from swoosh.board_council import BoardCouncil
 from swoosh.client.answers import Outcome, Refused, Rejected, Stamped, State
 from swoosh.client.board_view import BoardView, in_order_of_addition
 from swoosh.client.client import AT_ONCE, Client
@@ -67,16 +68,27 @@ def held(project: State | None) -> tuple[str, str]:
     return "", ""
 
 
-class Seen(NamedTuple):
+class _RulesAndTasks(NamedTuple):
+    rules: TaskRules
+    tasks: dict[str, BoardTask]
+
+
+class Seen(_RulesAndTasks):
     """The board as it was read: the rules, and the tasks by id in the order in which they were added.
 
     Later reads do not change it. The dict is the caller's own, but the tasks in it are shared and must not be changed.
     The lists and counts below come from an index, unless the caller has made or changed the dict. They leave
     out tasks that were ``removed`` after the retention period. Those stay in the dict, since others may name them.
+
+    ``council`` is the council that works on the board, if any. It is no item of the tuple, which callers unpack.
     """
 
-    rules: TaskRules
-    tasks: dict[str, BoardTask]
+    council: BoardCouncil | None = None
+
+    def __new__(cls, rules: TaskRules, tasks: dict[str, BoardTask], council: BoardCouncil | None = None) -> Self:
+        board = super().__new__(cls, rules, tasks)
+        board.council = council
+        return board
 
     @property
     def ready(self) -> list[str]:
@@ -144,6 +156,7 @@ class _ExcerptAnswer(Stamped, frozen=True):
     removed: int = 0
     usage: ProjectUsage = ProjectUsage()
     pools: dict[str, AgentPool] = msgspec.field(default_factory=dict)
+    council: BoardCouncil | None = None
 
 
 class Report(NamedTuple):
@@ -261,7 +274,8 @@ class Board:
     async def snapshot(self) -> Snapshot:
         """As ``read``, together with the merge queue and the usage at the same moment."""
         board = await self._view.read(self.client, self.project)
-        return Snapshot(Seen(board.rules, IndexedTasks.of(board.tasks)), board.queue, board.usage, board.pools)
+        seen = Seen(board.rules, IndexedTasks.of(board.tasks), board.council)
+        return Snapshot(seen, board.queue, board.usage, board.pools)
 
     async def excerpt(self, *names: str, each: int = 0) -> Excerpt:
         """Those of the named tasks that exist, and the first ``each`` of every state, at most 1,000.
@@ -285,7 +299,8 @@ class Board:
             return Excerpt(board, list(dict.fromkeys(shown)), queue, usage, pools)
         tasks = IndexedTasks.of(in_order_of_addition(answer.tasks))
         tasks.totals = Totals(answer.counts, answer.finished, answer.removed)
-        return Excerpt(Seen(answer.rules, tasks), answer.shown, answer.queue, answer.usage, answer.pools)
+        board = Seen(answer.rules, tasks, answer.council)
+        return Excerpt(board, answer.shown, answer.queue, answer.usage, answer.pools)
 
     async def hold(self) -> str:
         """Why the project takes no step on its tasks now; empty if it does.

@@ -10,6 +10,7 @@ from swoosh.regions import (  # noqa: F401
     boot,
     control,
     council,
+    cycles,
     environment,
     execution,
     ingestion,

@@ -21,7 +21,9 @@ from msgspec import UNSET, Meta
 from msgspec.structs import replace
 
 from swoosh import facts, limits, pins, quorum, windows
+from swoosh.board_council import Attendance
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.council_description import describe_council
 from swoosh.guards import has_role, holds, is_revoked, said, signed_by_operator
 from swoosh.hlc import duration_text
 from swoosh.inputs import (
@@ -38,7 +40,8 @@ from swoosh.inputs import (
 )
 from swoosh.outcome import Code, Refused
 from swoosh.principal import normalise
-from swoosh.state import Certificate, Claim, Council, Identity, Member, Vote
+from swoosh.settings import TASKS_ON_BOARD
+from swoosh.state import PHASE_MS, BoardRule, Certificate, Claim, Council, Identity, Member, Vote
 
 ELECTORS_MIN = 3  # fewer cannot outvote one that is wrong; a one-node cluster has only one
 
@@ -245,8 +248,13 @@ def quorum_certificate(c: Context) -> Verdict:
 @effect
 def begin_election_v3(c: Context) -> Mapping[str, Any]:
     """Start a new election with the given rules. Earlier removals end, unless a node repeats the rules by itself. If a
-    node only replaces electors that have left the cluster, the election goes on with its claims."""
+    node only replaces electors that have left the cluster, the election goes on with its claims.
+
+    A project's first election chooses the board if the setting council_tasks says so.
+    """
     held, sent, known = c.regions.council, c.inputs, c.registry.cluster.identities.entries
+    if held.phase == "PLAN_ROLES" and c.registry.setting("council_tasks") == TASKS_ON_BOARD:
+        held = replace(held, board=held.board or BoardRule())
     formation = None if sent.formation is None else sent.formation.kept
     electors = replace(held, electorate=tuple(sorted(map(normalise, sent.electorate))), threshold=sent.threshold)
     by_itself = c.signer == c.principal and "node" in c.roles
@@ -387,9 +395,8 @@ def unseat_member_v2(c: Context) -> Mapping[str, Any]:
     """Remove one member, and remember that. The others keep their roles as claims, which the new election must certify
     again."""
     council, role = c.regions.council, c.inputs.role
-    claims = {each.role: Claim(each.agent, each.principal) for each in council.members if each.role != role}
     taken = tuple(each for each in council.members if each.role == role)
-    return {"council": _record_removals(replace(_begin_next_election(council), claims=claims), council, taken)}
+    return {"council": _record_removals(_begin_election_for(council, role), council, taken)}
 
 
 @effect
@@ -397,6 +404,77 @@ def clear_council_v2(c: Context) -> Mapping[str, Any]:
     """Remove all members and claims. If the inputs say so, the cluster stops forming the council by itself."""
     council = _begin_next_election(c.regions.council)
     return {"council": replace(council, formation=None) if c.inputs.end_formation else council}
+
+
+# --- councils on the board --------------------------------------------------------------------------------------------
+
+PhaseDuration = Annotated[int, Meta(ge=1_000, le=limits.DURATION_MS_MAX)]
+
+
+@inputs
+class BoardChoice(Inputs, frozen=True):
+    """Says whether the council works on the board, which role owns the brief, and after how many milliseconds WORK and
+    REVIEW may end although tasks are left."""
+
+    on_board: bool = True
+    brief_owner: Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)] = ""
+    work_ms: PhaseDuration = PHASE_MS
+    review_ms: PhaseDuration = PHASE_MS
+
+
+@guard
+def board_choice_sound(c: Context) -> Verdict:
+    """Reads the council and the signer; refuses an owner of the brief that is no required role. Only an operator may
+    choose or leave the board."""
+    sent, council = c.inputs, c.regions.council
+    roles = council.planned_roles or c.regions.meta.planned_roles
+    if sent.on_board != bool(council.board) and not signed_by_operator(c):
+        return refused("only an operator decides whether a council works on the board")
+    if sent.brief_owner and roles and sent.brief_owner not in roles:
+        return refused(f"the council requires no role {sent.brief_owner}; give the brief to one of {', '.join(roles)}")
+    return passed("the council works on the board" if sent.on_board else "the council's plans have their own tasks")
+
+
+@effect
+def set_board_rule(c: Context) -> Mapping[str, Any]:
+    """Record the choice. The tasks of the board stay as they are."""
+    sent = c.inputs
+    rule = BoardRule(sent.brief_owner, sent.work_ms, sent.review_ms) if sent.on_board else UNSET
+    return {"council": replace(c.regions.council, board=rule)}
+
+
+@guard
+def claimant_has_key(c: Context) -> Verdict:
+    """Reads the council and the signer; refuses an agent without a key of its own if the council works on the board."""
+    if c.regions.council.board and c.signer != c.principal:
+        return refused("this council works on the board, which needs agents with keys, such as `swoosh agent`")
+    return passed("the agent can do the council's work")
+
+
+@guard
+def seat_vacant(c: Context) -> Verdict:
+    """Reads the members and which are present; refuses unless the role is open or its member is absent, the claimant
+    has no seat, and the nodes elect this council on the board."""
+    council, role = describe_council(c.regions, c.registry, c.now_ms), c.inputs.role
+    if council is None or not council.is_formed:
+        return refused("only a council on the board that the nodes elect offers seats; ask its electors to eject one")
+    seat = next((each for each in council.seats if each.role == role), None)
+    if seat is None:
+        return refused(f"the council has no role {role}; its roles are {', '.join(roles_of(c.regions.council))}")
+    if own := council.seat_of(c.principal):
+        return refused(f"{c.principal} is seated as {own.role}; an agent can have one role")
+    if seat.attendance not in (Attendance.OPEN, Attendance.ABSENT):
+        return refused(f"{seat.agent} is seated as {role}, and is present; wait until it has left")
+    return passed(f"{seat.agent} is absent" if seat.is_certified else f"{role} is open")
+
+
+@effect
+def claim_seat(c: Context) -> Mapping[str, Any]:
+    """Begin an election with this claim and those of the other members. The absent member may claim a role again."""
+    council, sent = c.regions.council, c.inputs
+    election = _begin_election_for(council, sent.role)
+    claims = {**election.claims, sent.role: Claim(sent.agent, c.principal)}
+    return {"council": replace(election, claims=claims, removed=council.removed)}
 
 
 # --- before a vote is in a certificate --------------------------------------------------------------------------------
@@ -502,7 +580,15 @@ def _begin_next_election(council: Council) -> Council:
         election=council.election + 1,
         tool_pins=council.tool_pins,
         basis=council.basis,
+        board=council.board,
     )
+
+
+def _begin_election_for(council: Council, role: str) -> Council:
+    """Return the council at the start of an election in which all members but the one in ``role`` have their claims."""
+    others = tuple(each for each in council.members if each.role != role)
+    claims = {each.role: Claim(each.agent, each.principal) for each in others}
+    return replace(_begin_next_election(council), claims=claims, continuing=others if council.board else UNSET)
 
 
 def _record_removals(council: Council, before: Council, taken: tuple[Member, ...]) -> Council:

@@ -27,9 +27,9 @@ from swoosh import facts, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import asset_in_flight, said, signed_by_operator
 from swoosh.hashing import digest
-from swoosh.inputs import Count, Inputs, Word, check_distinct, check_hashes, check_names
+from swoosh.inputs import Count, Inputs, OptionalText, Word, check_distinct, check_hashes, check_names
 from swoosh.merkle import MerkleMap
-from swoosh.state import Asset
+from swoosh.state import Asset, Trial
 
 POOL = "default"
 
@@ -103,6 +103,30 @@ class EnvironmentBuilt(Inputs, frozen=True):
 
     def __post_init__(self) -> None:
         check_hashes("environment_hash", self.environment_hash)
+
+
+@inputs
+class TrialReport(Inputs, frozen=True):
+    """Names the setup command that was tried, if the board has one, and says whether it has passed, and its output."""
+
+    passed: bool
+    setup: OptionalText = ""
+    output: OptionalText = ""
+
+
+@guard
+def setup_current(c: Context) -> Verdict:
+    """Reads the board's rules; refuses the trial run of another setup command than theirs."""
+    if c.inputs.setup != (c.regions.tasks.rules.setup or ""):
+        return refused("the board has another setup command by now; try that one")
+    return passed("the board's setup command was tried")
+
+
+@effect
+def record_trial(c: Context) -> Mapping[str, Any]:
+    """Record the trial run, with the content that is pinned now."""
+    sent, content = c.inputs, c.regions.ingestion.content_hash
+    return _change_environment(c, trial=Trial(sent.setup, sent.passed, content, c.now_ms, sent.output))
 
 
 @guard

@@ -5,7 +5,7 @@ A plan is locked to three hashes: content, council, environment. If one of them 
 environment.
 
 Each task is reviewed separately; ``swoosh.council_review`` says whose verdicts decide it. When a plan ends, its
-finished tasks move to the region ``results``.
+finished tasks move to the region ``results``. A council that works on the board has the steps of ``cycles`` instead.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from msgspec import UNSET, Meta
 from msgspec.structs import replace
 
 from swoosh import limits, windows
+from swoosh.board_council import end_cycle
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.council_review import APPROVE, REJECT, CouncilReview
 from swoosh.guards import is_revoked, signed_by_operator
@@ -33,7 +34,7 @@ from swoosh.inputs import (
     check_names,
 )
 from swoosh.merkle import MerkleMap
-from swoosh.state import Execution, FinishedTask, Plan, Results, Submission, Task
+from swoosh.state import CycleOutcome, Execution, FinishedTask, Plan, Results, Submission, Task
 from swoosh.state import Verdict as Review
 
 Duration = Annotated[int, Meta(ge=0, le=limits.DURATION_MS_MAX)]
@@ -180,8 +181,10 @@ def _add_finished_tasks(c: Context, *, delivered: bool) -> Results:
 
 @effect
 def drop_plan_v2(c: Context) -> Mapping[str, Any]:
-    """Remove the plan and its unfinished tasks. Finished tasks and earlier submissions stay."""
+    """Remove the plan and its unfinished tasks. Finished tasks, tasks of the board and earlier submissions stay."""
     execution = replace(c.regions.execution, plan=None, tasks=MerkleMap())
+    if c.regions.council.board:
+        return {"execution": execution, "results": end_cycle(c.regions, CycleOutcome.DROPPED, c.now_ms)}
     return {"execution": execution, "results": _add_finished_tasks(c, delivered=False)}
 
 
@@ -353,6 +356,8 @@ def rejections_threshold_v3(c: Context) -> Verdict:
     members have rejected a task. If reviews are optional, an unfinished task counts as rejected."""
     review, tasks = _get_review(c), c.regions.execution.tasks
     rejected = sorted(name for name, task in tasks.entries() if review.is_rejected(task))
+    if not tasks:
+        return refused("the plan has no tasks of its own that could be rejected")
     if not rejected:
         closest = max(tasks, key=lambda name: review.count(tasks[name], REJECT))
         return refused(f"no task is rejected yet: {review.tally(closest, tasks[closest], REJECT)}")

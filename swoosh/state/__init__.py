@@ -57,9 +57,19 @@ from swoosh.state.board.reviews import LineComment, PastVerdict
 from swoosh.state.board.task import BoardTask, TaskState
 from swoosh.state.board.usage import Budget, ProjectUsage, Usage, UsageTotal
 from swoosh.state.boot import Boot
-from swoosh.state.council import Certificate, Claim, Council, Formation, Member, RoleDescription, Vote
-from swoosh.state.environment import Asset, Environment
-from swoosh.state.execution import Execution, Plan, Submission, Task
+from swoosh.state.council import (
+    PHASE_MS,
+    BoardRule,
+    Certificate,
+    Claim,
+    Council,
+    Formation,
+    Member,
+    RoleDescription,
+    Vote,
+)
+from swoosh.state.environment import Asset, Environment, Trial
+from swoosh.state.execution import BoardPlan, DeliveredWork, Execution, Plan, Submission, Task
 from swoosh.state.hashes import GENESIS_HASH, absent, compute_state_hash, new_project, region_hash, rehash, root_hash
 from swoosh.state.ingestion import Ingestion, Version
 from swoosh.state.license import License
@@ -80,7 +90,7 @@ from swoosh.state.project import (
     regions_type,
 )
 from swoosh.state.registry import ChartInForce, Flag, Flags, Identities, Identity, Ledgers, Rollout, Settings
-from swoosh.state.results import FinishedTask, Results
+from swoosh.state.results import CycleOutcome, CycleResult, FinishedTask, Results
 from swoosh.state.retention import Erasure, RemovedRecords, Retention, RetentionPolicy
 from swoosh.state.rows import STEP_ENTRIES, Head, Row, project_from_rows, project_in_steps, rows_changed, stored_head
 from swoosh.state.serving import PIECE_ENTRIES, served
@@ -92,6 +102,7 @@ __all__ = [
     "COLLECTIONS",
     "GENESIS_HASH",
     "ORDER_STEP",
+    "PHASE_MS",
     "PIECE_ENTRIES",
     "PRIORITY_LOWEST",
     "PRIORITY_NORMAL",
@@ -107,6 +118,8 @@ __all__ = [
     "AttemptCause",
     "AttemptOutcome",
     "AttemptRole",
+    "BoardPlan",
+    "BoardRule",
     "BoardTask",
     "Boot",
     "Budget",
@@ -122,6 +135,9 @@ __all__ = [
     "ConflictCause",
     "ConflictSource",
     "Council",
+    "CycleOutcome",
+    "CycleResult",
+    "DeliveredWork",
     "Delivery",
     "Dependency",
     "Environment",
@@ -195,6 +211,7 @@ __all__ = [
     "TaskRules",
     "TaskState",
     "Tasks",
+    "Trial",
     "Unpushed",
     "Usage",
     "UsageTotal",

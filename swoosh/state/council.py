@@ -6,6 +6,8 @@ import msgspec
 
 from swoosh.state.base import Item, Region
 
+PHASE_MS = 30 * 60_000
+
 
 class RoleDescription(Item, frozen=True):
     """What agents are told about a role when it is offered to them. No rule reads it."""
@@ -61,9 +63,24 @@ class Certificate(Item, frozen=True):
     votes: tuple[Vote, ...]
 
 
+class BoardRule(Item, frozen=True):
+    """Says that a council works on the board: its plans name tasks of the board, and have none of their own.
+
+    The member with the role ``brief_owner`` plans the goals. If the council requires no such role, its first one does.
+    WORK may end after ``work_ms`` although tasks are left, and REVIEW and REVERB each after ``review_ms``.
+    """
+
+    brief_owner: str = ""
+    work_ms: int = PHASE_MS
+    review_ms: int = PHASE_MS
+
+
 class Council(Region, frozen=True):
     """Brief §7 council. The roles, claims and members of the council. ``basis`` is the hash of the content that it is
-    ready for. ``election`` counts elections. ``removed`` lists the agents that people took a role from, newest last."""
+    ready for. ``election`` counts elections. ``removed`` lists the agents that people took a role from, newest last.
+
+    While a council on the ``board`` elects a replacement, its ``continuing`` members keep their rights.
+    """
 
     phase: str = "PLAN_ROLES"
     planned_roles: tuple[str, ...] = ()
@@ -79,3 +96,5 @@ class Council(Region, frozen=True):
     basis: str = ""
     formation: Formation | None = None
     removed: tuple[Member, ...] | msgspec.UnsetType = msgspec.UNSET
+    board: BoardRule | msgspec.UnsetType = msgspec.UNSET
+    continuing: tuple[Member, ...] | msgspec.UnsetType = msgspec.UNSET

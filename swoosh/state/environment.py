@@ -24,9 +24,20 @@ class Asset(Item, frozen=True):
     index: int = 0
 
 
+class Trial(Item, frozen=True):
+    """Says whether the board's ``setup`` command has ``passed`` a trial run on some content, with its ``output``."""
+
+    setup: str
+    passed: bool
+    content_hash: str
+    ended_ms: int
+    output: str = ""
+
+
 class Environment(Region, frozen=True):
     """Brief §7 environment. The project's resources in outside systems, called assets. ``basis`` is the hash of the
-    content that it was found healthy for. ``withdrawn_by`` is the operator who took it out of service, if any."""
+    content that it was found healthy for. ``withdrawn_by`` is the operator who took it out of service, if any.
+    A council on the board needs a ``trial`` that has passed."""
 
     phase: str = "ALLOCATE"
     assets: MerkleMap[Asset] = field(default_factory=MerkleMap)
@@ -35,3 +46,4 @@ class Environment(Region, frozen=True):
     basis: str = ""
     allocation: int = 0
     withdrawn_by: str | msgspec.UnsetType = msgspec.UNSET
+    trial: Trial | msgspec.UnsetType = msgspec.UNSET

@@ -29,9 +29,34 @@ class Task(Item, frozen=True):
     last_owner: str | msgspec.UnsetType = msgspec.UNSET
 
 
+class DeliveredWork(Item, frozen=True):
+    """Names a task's accepted ``commit``, the commit that has ``merged`` it, and the address of its ``pull_request``.
+
+    Work in an open pull request has no merge, and a result outside the repository has none of the three.
+    """
+
+    task: str
+    commit: str
+    merged: str = ""
+    pull_request: str = ""
+
+
+class BoardPlan(Item, frozen=True):
+    """Lists the tasks of the board that a plan has locked.
+
+    The ``accepted`` ones include those that earlier cycles have accepted and not submitted. ``delivered`` is what the
+    cycle has submitted.
+    """
+
+    tasks: tuple[str, ...]
+    locked_ms: int
+    accepted: tuple[str, ...] = ()
+    delivered: tuple[DeliveredWork, ...] = ()
+
+
 class Plan(Item, frozen=True):
     """The plan lock: the plan, and the hashes it is based on. Deadlines are a beat index or a time stamp; 0 means
-    none."""
+    none. If the plan names tasks of the ``board``, the deadline is that of the current phase."""
 
     plan_hash: str
     content_hash: str
@@ -42,6 +67,7 @@ class Plan(Item, frozen=True):
     deadline_ms: int = 0
     claim_beats: int = 0
     claim_ms: int = 0
+    board: BoardPlan | msgspec.UnsetType = msgspec.UNSET
 
 
 class Submission(Item, frozen=True):

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from msgspec import field
+from enum import StrEnum
+
+from msgspec import UNSET, UnsetType, field
 
 from swoosh.merkle import MerkleMap
 from swoosh.state.base import Item, Region
-from swoosh.state.execution import Task
+from swoosh.state.execution import DeliveredWork, Task
 
 
 class FinishedTask(Item, frozen=True):
@@ -22,14 +24,42 @@ class FinishedTask(Item, frozen=True):
     since_ms: int
 
 
+class CycleOutcome(StrEnum):
+    """Says how a cycle has ended. The values are those of ``CycleResult.outcome``."""
+
+    COMPLETED = "completed"
+    INTERRUPTED = "interrupted"
+    """Other members were seated."""
+    DROPPED = "dropped"
+    """An operator dropped its plan."""
+
+
+class CycleResult(Item, frozen=True):
+    """Says what a cycle of a council on the board has ``delivered``, out of so many ``planned`` tasks.
+
+    The ``pending`` tasks were accepted, and a later cycle submits them.
+    """
+
+    cycle: int
+    plan_hash: str
+    outcome: str
+    began_ms: int
+    ended_ms: int
+    planned: int
+    delivered: tuple[DeliveredWork, ...] = ()
+    pending: tuple[str, ...] = ()
+
+
 class Results(Region, frozen=True):
     """The finished tasks of a council's earlier plans, from statechart 7 on.
 
     A task keeps its id until a later plan uses that id again, and is then called ``ID@CYCLE``. ``cycles`` is the number
     of the last cycle that has ended. ``removed`` counts the tasks that have left after the retention period.
+    A council on the board leaves its tasks there, and ``ended`` has its latest cycles, newest last.
     """
 
     phase: str = "OPEN"
     entries: MerkleMap[FinishedTask] = field(default_factory=MerkleMap)
     cycles: int = 0
     removed: int = 0
+    ended: tuple[CycleResult, ...] | UnsetType = UNSET

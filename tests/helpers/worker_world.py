@@ -26,6 +26,7 @@ from cluster.worker.common import Decider, Done, work
 from swoosh import state
 from swoosh.client import Client, Key, State
 from swoosh.client.transport import Entropy, Reply
+from swoosh.council_description import describe_council
 from swoosh.entry import ProposalItem
 from swoosh.outcome import Code, Refused
 
@@ -136,10 +137,11 @@ class World(SystemClock):
     def _board(self, path: str, query: dict[str, str]) -> tuple[int, dict[str, Any]]:
         project = self.solo.machine.project(query["project"])
         assert project is not None
+        council = describe_council(state.as_project(project.regions), self.solo.machine.registry, self.solo.now_ms)
         if path == "/board":
-            pieces = board.changes(self.versions, project, query.get("since", ""), {})
+            pieces = board.changes(self.versions, project, council, query.get("since", ""), {})
         else:
-            snapshot = at_once(self._indexed.build_snapshot(project))
+            snapshot = at_once(self._indexed.build_snapshot(project, council))
             pieces = board.excerpt(snapshot, project, query.get("tasks", "").split(","), int(query["each"]), {})
         return 200, json.loads(b"".join(pieces))
 

@@ -1,4 +1,5 @@
 """Makes the stored sample of a node whose council is in its second cycle, with one task done and one claimed.
+From format 5 on, a second project has a council on the board, with one cycle ended and an approved task in the next.
 
     .venv/bin/python -m tests.released.council_maker tests/released FORMAT
 
@@ -10,10 +11,12 @@ import asyncio
 import sys
 import tarfile
 import tempfile
+from functools import partial
 from pathlib import Path
 
 from chaos.live import LiveCluster, swoosh
-from swoosh.client import Accepted
+from cluster.agents.councils.policy.cycle import Propose, decide_cycle_step
+from swoosh.client import Accepted, Board
 from swoosh.hashing import digest
 from swoosh.proposal import CLUSTER
 from swoosh.settings import tidal_schedule
@@ -21,6 +24,7 @@ from tests.released.board_maker import without_logs
 from tests.system.conftest import create
 
 PROJECT, CONTENT = "atlas", digest("sample", "content")
+ON_BOARD = "borealis"
 
 
 async def step(cluster, key, transition, inputs=None, *, window="first", project=PROJECT):
@@ -36,36 +40,68 @@ async def regions(cluster):
         return (await client.state(PROJECT)).projection
 
 
-async def seat_council(cluster):
+async def seat_council(cluster, project):
     """agent-1 is the lead, and agent-2 the developer."""
     electors = [cluster.key(f"elector-{number}").principal for number in (1, 2, 3)]
     election = {"roles": ["lead", "dev"], "electorate": electors, "threshold": 2, "formation": {"until_ms": 0}}
-    await step(cluster, "proposer", "COUNCIL_PROFILES_LOADED", election)
+    await step(cluster, "proposer", "COUNCIL_PROFILES_LOADED", election, project=project)
     for agent, role in ("agent-1", "lead"), ("agent-2", "dev"):
-        await step(cluster, agent, "COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent})
+        await step(cluster, agent, "COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent}, project=project)
     votes = cluster.directory / "votes.jsonl"
-    ballots = (cluster.order("council", "vote", "--project", PROJECT, "--yes", key=f"elector-{n}") for n in (1, 2))
+    ballots = (cluster.order("council", "vote", "--project", project, "--yes", key=f"elector-{n}") for n in (1, 2))
     votes.write_text("".join(ballot.stdout for ballot in ballots))
-    certified = cluster.order("council", "certify", votes, "--project", PROJECT, key="proposer")
+    certified = cluster.order("council", "certify", votes, "--project", project, key="proposer")
     assert certified.returncode == 0, certified.stderr
     votes.unlink()
 
 
-async def fill(cluster, stored_format):
-    await create(cluster, PROJECT)
+async def prepare(cluster, project):
+    """Create a project, and make its council, content and environment ready."""
+    await create(cluster, project)
     async with cluster.client() as client:
-        await client.ready(PROJECT)
-    await seat_council(cluster)
-    content = {"content_hash": CONTENT}
-    await step(cluster, "proposer", "INGESTION_SOURCES_RESOLVED", {"sources": ["https://git.example/atlas"]})
-    await step(cluster, "proposer", "INGESTION_FETCHED", content)
-    await step(cluster, "proposer", "INGESTION_VALIDATED", {"outcomes": {"schema": "ok"}})
-    await step(cluster, "proposer", "INGESTION_INDEXED", content)
-    await step(cluster, "proposer", "ENVIRONMENT_HEALTHY", content)
-    await step(cluster, "proposer", "COUNCIL_TOOLING_SYNCED", {**content, "pins": {}})
+        await client.ready(project)
+    await seat_council(cluster, project)
+    propose, content = partial(step, cluster, "proposer", project=project), {"content_hash": CONTENT}
+    await propose("INGESTION_SOURCES_RESOLVED", {"sources": ["https://git.example/atlas"]})
+    await propose("INGESTION_FETCHED", content)
+    await propose("INGESTION_VALIDATED", {"outcomes": {"schema": "ok"}})
+    await propose("INGESTION_INDEXED", content)
+    await propose("ENVIRONMENT_HEALTHY", content)
+    await propose("COUNCIL_TOOLING_SYNCED", {**content, "pins": {}})
+
+
+async def fill_board(cluster):
+    sign = partial(step, cluster, project=ON_BOARD)
+
+    async def take_due_steps():
+        async with cluster.client() as client:
+            board = Board(client, ON_BOARD)
+            while isinstance(due := decide_cycle_step(await board.snapshot(), is_content_current=True), Propose):
+                await sign("proposer", due.transition, due.inputs, window=due.window_id)
+
+    async def submit(task, commit, reviewer):
+        await take_due_steps()
+        await sign("agent-2", "TASK_CLAIMED", {"task": task, "agent": "agent-2", "lease_ms": 60_000})
+        await sign("agent-2", "TASK_DONE", {"task": task, "commit": commit})
+        await sign(reviewer, "TASK_JUDGED", {"task": task, "commit": commit, "verdict": "approve"})
+
+    await prepare(cluster, ON_BOARD)
+    await sign("operator", "COUNCIL_BOARD_SET", {"brief_owner": "lead"})
+    await sign("proposer", "ENVIRONMENT_TRIAL_RECORDED", {"passed": True, "output": "ok"})
+    await sign("agent-2", "AGENTS_PRESENT", {"kind": "sh", "role": "work", "lease_ms": 600_000})
+    tasks = [{"id": "lexer", "title": "Lexer"}, {"id": "parser", "title": "Parser", "after": ["lexer"]}]
+    await sign("operator", "TASKS_ADDED", {"tasks": tasks})
+    await submit("lexer", "1" * 40, "agent-1")
+    await take_due_steps()
+    await sign("proposer", "TASK_MERGED", {"task": "lexer", "commit": "1" * 40, "merged": "2" * 40})
+    await submit("parser", "3" * 40, "operator")
+
+
+async def fill(cluster, stored_format):
+    await prepare(cluster, PROJECT)
     now = await regions(cluster)
     pins = {
-        **content,
+        "content_hash": CONTENT,
         "member_set_hash": now["Council"]["MemberSetHash"],
         "environment_hash": now["Environment"]["EnvironmentHash"],
     }
@@ -87,7 +123,12 @@ async def fill(cluster, stored_format):
     await lock_and_do_parser("second", "parser", "lexer")
     await step(cluster, "agent-2", "EXECUTION_TASK_CLAIMED", {"task": "lexer"}, window="second")
     if stored_format >= 5:
-        settings = {"council_review": "optional", "tidal_schedule": {**tidal_schedule(60_000), "amplitude": 50}}
+        await fill_board(cluster)
+        settings = {
+            "council_review": "optional",
+            "council_tasks": "board",
+            "tidal_schedule": {**tidal_schedule(60_000), "amplitude": 50},
+        }
         for name, value in settings.items():
             await step(cluster, "admin", "SETTING_SET", {"name": name, "value": value}, project=CLUSTER)
 

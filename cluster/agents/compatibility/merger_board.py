@@ -78,11 +78,11 @@ class MergerBoard(CompatibleBoard):
         snapshot = await super().snapshot()
         if snapshot.board.rules.delivery:
             self._delivery, self._queue, self._accepted = None, None, {}
-        (rules, tasks), queue = snapshot.board, self._queue or snapshot.queue
+        (rules, tasks), council, queue = snapshot.board, snapshot.board.council, self._queue or snapshot.queue
         self._accepted = {name: kept for name, kept in self._accepted.items() if _is_same(kept, tasks[name])}
         for name, kept in self._accepted.items():
             tasks[name] = replace(kept, delay="" if kept.is_delivered else tasks[name].delay)
-        self._latest = Seen(replace(rules, delivery=self._delivery) if self._delivery else rules, tasks)
+        self._latest = Seen(replace(rules, delivery=self._delivery) if self._delivery else rules, tasks, council)
         if self._warnings:
             queue = replace(queue, warnings=(*(queue.warnings or ()), *self._warnings.values()))
         return snapshot._replace(board=self._latest, queue=queue)

@@ -4,7 +4,8 @@
       ↑       └────────┴───────┘  A task is opened again if it is given back or rejected, or if its merge fails.
 
 A task needs no council, plan or window, and whoever has the role ``agent`` may work. A task that fails too often is
-STUCK until a person opens it again.
+STUCK until a person opens it again. If a council works on the board, ``councils`` says who may claim and judge, and
+only a step of its cycle accepts work.
 
 Each file has the inputs, guards and effects of one subject. ``fields`` and ``tasks`` have what most of them need.
 Importing this package registers all of them.
@@ -15,6 +16,7 @@ from swoosh.regions.board import (  # noqa: F401
     attempts,
     checks,
     claims,
+    councils,
     editing,
     following,
     forge_events,

@@ -9,10 +9,10 @@ from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import asdict, replace
 
 from swoosh import limits
-from swoosh.catalog import Context, effect, inputs
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, OptionalText, Text
 from swoosh.regions.board import questions
-from swoosh.regions.board.fields import Branch
+from swoosh.regions.board.fields import Branch, RequiredBranch
 from swoosh.state import TaskRules, Tasks
 
 
@@ -32,6 +32,30 @@ def set_task_rules_v2(c: Context) -> Mapping[str, Any]:
     """Replace the five rules that this step knows, and keep the others. Tasks keep the verdicts they have."""
     board = c.regions.tasks
     return {"tasks": _replace_rules(board, replace(board.rules, **asdict(c.inputs)))}
+
+
+@inputs
+class BoardBranches(Inputs, frozen=True):
+    """Names the branch on which agents begin, and the one into which accepted work is merged."""
+
+    base: RequiredBranch
+    target: Branch = ""
+
+
+@guard
+def base_unset(c: Context) -> Verdict:
+    """Reads the board's rules; refuses once they name a base branch."""
+    if base := c.regions.tasks.rules.base:
+        return refused(f"the base branch is {base} already; an operator can change it with TASKS_CONFIGURED")
+    return passed("the board has no base branch yet")
+
+
+@effect
+def set_branches(c: Context) -> Mapping[str, Any]:
+    """Set the base branch, and the target unless the board has one."""
+    board = c.regions.tasks
+    rules = replace(board.rules, base=c.inputs.base, target=board.rules.target or c.inputs.target)
+    return {"tasks": replace(board, rules=rules)}
 
 
 class ProjectAnswer(Inputs, frozen=True):

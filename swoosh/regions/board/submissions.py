@@ -19,7 +19,7 @@ from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.hashing import is_hex
 from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_distinct
-from swoosh.regions.board import attempts, goals, pushes
+from swoosh.regions.board import attempts, councils, goals, pushes
 from swoosh.regions.board.fields import Amount, Branch, Source, check_commits, check_signature
 from swoosh.regions.board.tasks import get_named_task, move_to_state, refuse_unknown_task, replace_named_task
 from swoosh.state import BoardTask, EvidenceRun, Finding, PushCause, Unpushed
@@ -132,8 +132,9 @@ def proposal_fits(c: Context) -> Verdict:
 
 
 @effect
-def finish_task_with_evidence(c: Context) -> Mapping[str, Any]:
-    """Record the submission and its attempt. The task is accepted at once if the board needs no approvals.
+def finish_task_with_evidence_v2(c: Context) -> Mapping[str, Any]:
+    """Record the submission and its attempt. The task is accepted at once if the board needs no approvals, and has
+    no council.
 
     A submission with holds always waits for a person. A proposed plan is held too, unless its goal accepts plans
     unreviewed. In that case its tasks are added now.
@@ -141,7 +142,7 @@ def finish_task_with_evidence(c: Context) -> Mapping[str, Any]:
     task, sent = get_named_task(c), c.inputs
     plan = goals.convert_drafts(sent.proposal)
     holds = (PLAN_HOLD, *sent.holds) if plan and task.goal and not task.goal.auto_accept else sent.holds
-    is_accepted = not holds and (plan or not c.regions.tasks.rules.approvals)
+    is_accepted = not holds and (plan or not (c.regions.tasks.rules.approvals or c.regions.council.board))
     submitted = replace(
         _replace_work(move_to_state(task, "ACCEPTED" if is_accepted else "DONE", c.now_ms), sent),
         holds=holds or UNSET,
@@ -154,6 +155,7 @@ def finish_task_with_evidence(c: Context) -> Mapping[str, Any]:
         unpushed=Unpushed(**asdict(sent.unpushed), since_ms=c.now_ms) if sent.unpushed else UNSET,
         goal=replace(task.goal, proposal=plan) if task.goal else UNSET,
         earlier_summary=UNSET,
+        submitted_as=councils.find_signers_role(c),
     )
     board = attempts.end_attempt(c, submitted, attempts.make_attempt_record(c, "submitted"), sent.attempt)
     if task.goal and is_accepted:

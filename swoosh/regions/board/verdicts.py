@@ -13,10 +13,11 @@ from msgspec import UNSET, Meta
 from msgspec.structs import asdict, replace
 
 from swoosh import limits
+from swoosh.board_council import is_planning
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import is_revoked, signed_by_operator
 from swoosh.inputs import Count, Inputs, OptionalText, Text
-from swoosh.regions.board import attempts, goals, retries, usage
+from swoosh.regions.board import attempts, councils, goals, retries, usage
 from swoosh.regions.board.fields import check_signature
 from swoosh.regions.board.tasks import (
     count_failure,
@@ -117,16 +118,19 @@ def plan_fits(c: Context) -> Verdict:
 
 
 @effect
-def judge_task_v4(c: Context) -> Mapping[str, Any]:
+def judge_task_v5(c: Context) -> Mapping[str, Any]:
     """Record the verdict, and forget those of revoked identities.
 
     A rejection counts the attempt as failed, and opens the task again. An operator's approval accepts the task, and so
     do enough other approvals unless the submission is held. When a goal is accepted, the tasks of its plan are added.
+    In a council, approved work stays DONE until REVERB.
     """
     task, sent, rules = get_named_task(c), c.inputs, c.regions.tasks.rules
     is_operator, is_rejection = signed_by_operator(c), sent.verdict == REJECT
     verdicts = {by: review for by, review in task.verdicts.items() if not is_revoked(c, by)}
-    verdicts[c.principal] = Review(sent.verdict, sent.reason, UNSET if is_rejection else sent.signature or UNSET)
+    has_council, signature = bool(c.regions.council.board), UNSET if is_rejection else sent.signature or UNSET
+    by_operator = (has_council and is_operator) or UNSET
+    verdicts[c.principal] = Review(sent.verdict, sent.reason, signature, by_operator, councils.find_signers_role(c))
     given = replace(make_past_verdict(c, sent.verdict, c.principal), base=task.base, change=task.change)
     judged = replace(task, verdicts=verdicts, past_verdicts=append_past_verdict(task, given))
 
@@ -137,7 +141,8 @@ def judge_task_v4(c: Context) -> Mapping[str, Any]:
             judged = count_failure(judged, rules)
         return {"tasks": replace_named_task(c, usage.enforce_budget(judged, rules, c.now_ms))}
 
-    is_accepted = is_operator or (len(verdicts) >= rules.approvals and not task.holds)
+    is_approved = is_operator or (len(verdicts) >= rules.approvals and not task.holds)
+    is_accepted = is_approved and (is_planning(task) or not has_council)
     board = replace_named_task(c, move_to_state(judged, "ACCEPTED", c.now_ms) if is_accepted else judged)
     if task.goal and is_accepted:
         edited_plan = goals.convert_drafts(sent.tasks)  # plan_fits has seen that only an operator sends one

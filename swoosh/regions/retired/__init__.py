@@ -10,6 +10,7 @@ guard may get retired ones, although neither imports the other. Importing this p
 from swoosh.regions.retired import (  # noqa: F401
     board_until_4,
     board_until_5,
+    board_until_6,
     control_until_2,
     council_until_6,
     environment_until_3,

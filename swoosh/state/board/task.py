@@ -82,6 +82,8 @@ class BoardTask(Item, frozen=True):
     the user have copies of its merged work. An ``unpushed`` submission has not reached the shared remote.
 
     A task that was ``removed`` after the retention period is finished, and has only what removed_tasks.py keeps.
+
+    Statechart 7 adds ``submitted_as``, the role in a council of the member who made the submission.
     """
 
     title: str
@@ -147,6 +149,7 @@ class BoardTask(Item, frozen=True):
     taken: tuple[TakenWork, ...] | msgspec.UnsetType = msgspec.UNSET
     unpushed: Unpushed | msgspec.UnsetType = msgspec.UNSET
     removed: bool | msgspec.UnsetType = msgspec.UNSET
+    submitted_as: str | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def first_merge(self) -> str:

@@ -135,8 +135,9 @@ def for_attempt(snapshot: Snapshot, running: Running, now_ms: int) -> Lost | Sto
 
 def for_review(snapshot: Snapshot, running: Running, reviewer: str, now_ms: int) -> Stop | None:
     """Why the review by the principal ``reviewer`` must stop. One whose command has signed its verdict may finish."""
-    task = snapshot.board.tasks[running.task]
-    if (task.state, task.claims) != (TaskState.DONE, running.number) and reviewer not in task.verdicts:
+    board, task = snapshot.board, snapshot.board.tasks[running.task]
+    is_approved = board.council is not None and board.council.is_approved(task, board.rules)
+    if (is_approved or (task.state, task.claims) != (TaskState.DONE, running.number)) and reviewer not in task.verdicts:
         why = "the task was dropped" if task.state == TaskState.DROPPED else "somebody else decided first"
         return Stop(AttemptCause.STOPPED, why)
     return _why_stop(snapshot, task, running.usage, now_ms)

@@ -18,6 +18,8 @@ tokens. The statechart does not enforce these waits: a person or a program may c
 Tasks that have conflicted in the same files are redone one after the other; side by side, all but one would conflict
 again. A task waits only for one that agents and mergers can move on without a person, so it cannot wait for ever.
 
+If a council works on the board, a member takes only what its cycle allows now (members.py).
+
 These functions run at each change of the board. They use its index, which also keeps the order of the tasks.
 """
 
@@ -27,12 +29,14 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import chain, filterfalse, takewhile
 
+from cluster.agents.policy.scheduling import members
 from cluster.agents.policy.scheduling.file_hints import ExpectedFiles
 from cluster.agents.policy.scheduling.review_limits import is_undecided
 from cluster.agents.policy.scheduling.routing import Workers
 from cluster.agents.policy.scheduling.upcoming import Upcoming, upcoming
 from cluster.agents.policy.submissions.unpushed import is_due
 from swoosh import budgets
+from swoosh.board_council import BoardCouncil
 from swoosh.client.task_index import Group, best_first, index_of
 from swoosh.client.tasks import Seen
 from swoosh.limits import DEPENDENCIES_MAX
@@ -61,14 +65,18 @@ class Offers:
         """As the function ``claimable``."""
         return claimable(self.board, self._workers)
 
-    def for_pool(self, pool: AgentPool, chosen: Collection[str] = ()) -> Iterator[str]:
+    def for_pool(self, pool: AgentPool, chosen: Collection[str] = (), principal: str = "") -> Iterator[str]:
         """The tasks that a worker of this pool should claim now, the best first. Others are about to claim ``chosen``.
 
-        Only as many tasks are examined as it takes to find those that the caller asks for.
+        Only as many tasks are examined as it takes to find those that the caller asks for. In a council, the
+        seat of the worker's ``principal`` decides in place of the pool.
         """
         tasks, workers, overlapping = self.board.tasks, self._workers or Workers([pool], 0), []
+        has_council = self.board.council is not None
         for name in self.claimable:
-            if not workers.may_take(pool, tasks[name]):
+            if not (
+                members.may_claim(self.board, principal, name) if has_council else workers.may_take(pool, tasks[name])
+            ):
                 continue
             if self._in_use(frozenset(chosen)).overlap(tasks[name]):
                 overlapping.append(name)
@@ -94,14 +102,20 @@ class Offers:
 
     @property
     def waits_until_ms(self) -> int | None:
-        """When the first upcoming task is no longer worth waiting for. None if there is none."""
+        """When the first upcoming task is no longer worth waiting for, or a council's work window opens. None if
+        neither is awaited."""
+        if (council := self.board.council) and council.phase == "WORK" and self._workers:
+            opens_in_ms = council.openings["work"].opens_in_ms
+            return self._workers.now_ms + opens_in_ms if opens_in_ms else None
         return min((each.until_ms for each in self._upcoming), default=None)
 
     @cached_property
     def _upcoming(self) -> list[Upcoming]:
+        if self.board.council:  # a task that becomes ready joins a later plan
+            return []
         board, states = self.board, [TaskState.ACCEPTED, *[TaskState.DONE] * self._has_reviewers]
         active = {name: board.tasks[name] for name in board.active}
-        submitted = (name for name, task in active.items() if task.state in states and _is_under_way(task, board.rules))
+        submitted = (name for name, task in active.items() if task.state in states and _is_under_way(task, board))
         return list(upcoming(board.tasks, submitted, self._workers.now_ms)) if self._workers else []
 
     def without_overlap(self, names: Iterable[str], chosen: Collection[str]) -> list[str]:
@@ -113,7 +127,7 @@ class Offers:
     def depends_on_pools(self) -> bool:
         """Whether it can change the offers if a pool comes, goes or pauses."""
         index = index_of(self.board.tasks)
-        return bool(index.ready_by_labels or index.names(Group.FAILED))
+        return bool(self.board.council or index.ready_by_labels or index.names(Group.FAILED))
 
     def _in_use(self, chosen: frozenset[str]) -> ExpectedFiles:
         if chosen not in self._expected:
@@ -129,6 +143,8 @@ class Offers:
     def reviewable(self, principal: str) -> list[str]:
         """The submissions that await a verdict which this agent may give, the most urgent first."""
         tasks = self._submissions.items()
+        if self.board.council:
+            return [name for name, _ in tasks if members.may_review(self.board, principal, name)]
         return [name for name, task in tasks if not task.is_written_by(principal) and principal not in task.verdicts]
 
     @cached_property
@@ -151,9 +167,14 @@ def merges(board: Seen) -> int:
 
 
 def claimable(board: Seen, workers: Workers | None = None) -> list[str]:
-    """The tasks that some worker should claim now, the best first. Without ``workers``, labels play no part."""
+    """The tasks that some worker should claim now, the best first. Without ``workers``, labels play no part.
+
+    In a council, they include those that wait for a plan or its window.
+    """
     now, tasks = merges(board), board.tasks
+    workers = workers and members.add_members(board, workers)
     left_out = set(_redone_later(board, workers)).union(*workers.cannot_take(board).values() if workers else ())
+    left_out.update(members.list_tasks_without_member(board))
     ready = best_first(tasks, _without(board.ready, left_out))
     waiting = best_first(tasks, filterfalse(left_out.__contains__, index_of(tasks).names(Group.WAITING)))
     asleep = {name for name in waiting if _wakes_at(tasks[name]) > now}
@@ -176,11 +197,14 @@ def reviewable(board: Seen, principal: str) -> list[str]:
     return Offers(board).reviewable(principal)
 
 
-def needs_a_person(task: BoardTask, rules: TaskRules) -> bool:
+def needs_a_person(task: BoardTask, rules: TaskRules, council: BoardCouncil | None = None) -> bool:
     """Whether the task is stuck, or has a submission that agents may not review, or could not decide on."""
     if task.state != TaskState.DONE:
         return task.state == TaskState.STUCK
-    return is_undecided(task, rules) or _is_closed_to_agents(task, rules)
+    if council and council.is_approved(task, rules):
+        return False
+    lacks_reviewers = council is not None and council.lacks_reviewers(task, rules)
+    return lacks_reviewers or is_undecided(task, rules) or _is_closed_to_agents(task, rules)
 
 
 def _is_closed_to_agents(task: BoardTask, rules: TaskRules) -> bool:
@@ -190,13 +214,21 @@ def _is_closed_to_agents(task: BoardTask, rules: TaskRules) -> bool:
 
 def only_a_person_can_help(board: Seen, workers: Workers | None = None) -> bool:
     """Whether agents and mergers can do nothing more now. That is also so if all tasks are finished."""
+    if council := board.council:
+        if council.needs_person(board.rules):
+            return council.is_quarantined or not board.in_state(TaskState.CLAIMED)
+        if council.phase != "PLAN" or council.list_unsubmitted(board.tasks):
+            return False
     return not _is_busy(board) and not claimable(board, workers)
 
 
 def is_finishing(board: Seen) -> bool:
     """Whether the board still moves if no attempt and no review begins: a task is claimed, or about to be merged."""
-    active = (board.tasks[name] for name in board.active)
-    return any(task.state != TaskState.DONE and _is_under_way(task, board.rules) for task in active)
+    active = [board.tasks[name] for name in board.active]
+    council = None if board.council is None or board.council.needs_person(board.rules) else board.council
+    if council and (council.plan or any(council.is_approved(task, board.rules) for task in active)):
+        return True
+    return any(task.state != TaskState.DONE and _is_under_way(task, board) for task in active)
 
 
 def has_delayed_merge(board: Seen) -> bool:
@@ -206,7 +238,7 @@ def has_delayed_merge(board: Seen) -> bool:
 
 
 def _is_busy(board: Seen) -> bool:
-    return any(_is_under_way(board.tasks[name], board.rules) for name in board.active)
+    return any(_is_under_way(board.tasks[name], board) for name in board.active)
 
 
 # --- conflicts --------------------------------------------------------------------------------------------------------
@@ -227,7 +259,7 @@ def _redone_later(board: Seen, workers: Workers | None) -> dict[str, str]:
     tasks = {name: board.tasks[name] for name in index_of(board.tasks).names(Group.CONFLICTED)}
     reserved: dict[str, str] = {}
     for name, task in tasks.items():
-        if _is_being_redone(task, board.rules):
+        if _is_being_redone(task, board):
             reserved |= dict.fromkeys(task.conflicts or (), name)
     ready = [name for name, task in tasks.items() if task.state == TaskState.OPEN and not task.waits_for(board.tasks)]
     later = {}
@@ -249,14 +281,14 @@ def _rank_in_redoing(task: BoardTask) -> int:
     return 0 if task.wait.outcome == AttemptOutcome.CONFLICT else 2
 
 
-def _is_being_redone(task: BoardTask, rules: TaskRules) -> bool:
+def _is_being_redone(task: BoardTask, board: Seen) -> bool:
     """Whether the task is under way. In review, it counts only if agents review it: one has reviewed the task before,
     and has not reported last that it is unavailable."""
     if task.state == TaskState.DONE:
         reviews = [each for each in task.attempts or () if each.role == AttemptRole.REVIEW]
         if not reviews or (reviews[-1].number, reviews[-1].outcome) == (task.claims, AttemptOutcome.UNAVAILABLE):
             return False
-    return _is_under_way(task, rules)
+    return _is_under_way(task, board)
 
 
 # --- blocked tasks ----------------------------------------------------------------------------------------------------
@@ -300,11 +332,11 @@ def _can_move_target(task: BoardTask, board: Seen, now: int) -> bool:
             return not task.is_finished
 
 
-def _is_under_way(task: BoardTask, rules: TaskRules) -> bool:
+def _is_under_way(task: BoardTask, board: Seen) -> bool:
     """Whether an agent or a merger is about to move the task on, without a person."""
     match task.state:
         case TaskState.CLAIMED | TaskState.DONE:
-            return not needs_a_person(task, rules)
+            return not needs_a_person(task, board.rules, board.council)
         case TaskState.ACCEPTED:
             return not (task.is_finished or task.delay or task.is_delivered or task.awaited_push)
         case _:

@@ -1,0 +1,110 @@
+"""Derives the ``BoardCouncil`` of a project from its state, the registry and the time."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from swoosh import limits, retry_hints, windows
+from swoosh.board_council import Attendance, BoardCouncil, Opening, Seat
+from swoosh.catalog import Registry
+from swoosh.settings import WINDOW_CLASSES
+from swoosh.state import BoardTask, Claim, Council, Member, ProjectRegions, control
+
+
+def describe_council(regions: ProjectRegions, registry: Registry, now_ms: int) -> BoardCouncil | None:
+    """Return the project's council at ``now_ms``, or None unless it has one that works on the board."""
+    council, ingestion, environment = regions.council, regions.ingestion, regions.environment
+    if not council.board:
+        return None
+    plan, roles = regions.execution.plan, council.planned_roles or regions.meta.planned_roles
+    pins = (ingestion.content_hash, council.member_set_hash, environment.environment_hash)
+    is_open = regions.lifecycle.phase in ("PROJECT_LIFECYCLE", "EXECUTION")
+    approvers = (by for _, task in regions.tasks.entries.where(_has_approvals) for by in task.verdicts)
+    return BoardCouncil(
+        now_ms=now_ms,
+        phase=regions.execution.phase,
+        cycle=regions.cycle,
+        brief_owner=council.board.brief_owner if council.board.brief_owner in roles else next(iter(roles), ""),
+        seats=_list_seats(regions, roles, registry, now_ms),
+        plan=(plan and plan.board) or None,
+        pending=regions.results.ended[-1].pending if regions.results.ended and plan is None else (),
+        deadline_ms=plan.deadline_ms if plan else 0,
+        is_held=not is_open or regions.policy.quarantined or control(regions)["Paused"],
+        is_quarantined=regions.policy.quarantined,
+        is_recovering=regions.recovery.phase == "RECOVERY",
+        has_election_begun=council.phase != "PLAN_ROLES",
+        is_elected=bool(council.members),
+        is_formed=council.formation is not None,
+        has_pins=plan is None or pins == (plan.content_hash, plan.member_set_hash, plan.environment_hash),
+        has_new_members=plan is not None and council.member_set_hash not in ("", plan.member_set_hash),
+        is_ingested=ingestion.phase == "READY",
+        are_tools_ready=(council.phase, council.basis) == ("READY", ingestion.content_hash),
+        is_environment_ready=(environment.phase, environment.basis) == ("READY", ingestion.content_hash),
+        sources=ingestion.source_set,
+        content_hash=ingestion.content_hash,
+        member_set_hash=council.member_set_hash,
+        environment_hash=environment.environment_hash,
+        tool_pins=council.tool_pins,
+        trial=environment.trial or None,
+        window_source=registry.setting("window_source"),
+        openings={name: _find_opening(name, regions, registry, now_ms) for name in WINDOW_CLASSES},
+        next_window=_find_next_window(regions.execution.active_window_id, registry, now_ms),
+        revoked=_list_revoked(approvers, registry),
+        removed=tuple((each.role, each.principal) for each in (council.formation and council.removed) or ()),
+    )
+
+
+def list_certified(council: Council) -> tuple[Member, ...]:
+    """Return the members. While one of them is being replaced, these are the others who still claim their roles."""
+    continuing = council.continuing or ()
+    return council.members or tuple(
+        each for each in continuing if council.claims.get(each.role) == Claim(each.agent, each.principal)
+    )
+
+
+def _has_approvals(task: BoardTask) -> bool:
+    return task.state == "DONE" and bool(task.verdicts)
+
+
+def _list_revoked(principals: Iterable[str], registry: Registry) -> tuple[str, ...]:
+    known = registry.cluster.identities.entries
+    return tuple(sorted(each for each in set(principals) if each in known and known[each].revoked))
+
+
+def _list_seats(
+    regions: ProjectRegions, required: tuple[str, ...], registry: Registry, now_ms: int
+) -> tuple[Seat, ...]:
+    council, seats = regions.council, []
+    certified = {each.role: Claim(each.agent, each.principal) for each in list_certified(council)}
+    for role in (*required, *(council.formation.optional_roles if council.formation else ())):
+        holder = certified.get(role) or council.claims.get(role)
+        if holder is None or (role not in certified and _list_revoked([holder.principal], registry)):
+            seats.append(Seat(role, role in required))
+            continue
+        pool = (regions.tasks.pools or {}).get(holder.principal)
+        pool = pool if pool and pool.until_ms > now_ms else None
+        report = registry.fact("agent", holder.principal)
+        is_present = report.expires_at > now_ms if report else pool is not None
+        if not is_present or _list_revoked([holder.principal], registry):
+            attendance = Attendance.ABSENT
+        else:
+            attendance = Attendance.AVAILABLE if pool and pool.available else Attendance.UNAVAILABLE
+        labels = pool.labels if pool else ()
+        seats.append(
+            Seat(role, role in required, attendance, holder.agent, holder.principal, role in certified, labels)
+        )
+    return tuple(seats)
+
+
+def _find_opening(window_class: str, regions: ProjectRegions, registry: Registry, now_ms: int) -> Opening:
+    """Return the window of a time class. Where callers choose the windows, each cycle has one."""
+    active, current = regions.execution.active_window_id, windows.current(registry, now_ms)
+    window_id = active if window_class == "reverb" else current.id if current else f"cycle-{regions.cycle}"
+    return Opening(window_id, retry_hints.until_open_ms(window_class, active, registry, now_ms))
+
+
+def _find_next_window(active: str, registry: Registry, now_ms: int) -> Opening:
+    current = windows.current(registry, now_ms)
+    window_id = current.id if current else f"after-{active}"[: limits.WINDOW_ID_CHARS_MAX]
+    is_new = windows.renewed(window_id, active, registry, now_ms).ok
+    return Opening(window_id, 0 if is_new else retry_hints.until_next_window_ms(registry, now_ms))

@@ -1,0 +1,308 @@
+"""Runs the cycle PLAN → WORK → REVIEW → REVERB → PLAN of a council that works on the board.
+
+Its plan names tasks of the board, and the board's own steps do the work. These steps only say when tasks may begin,
+and when approved work is accepted. None of them takes a task from its agent or discards a result, so whatever is
+unfinished at the end of a cycle joins a later plan.
+
+A phase may end once it waits for nothing that is sure to happen, or at its deadline. A driver may wait for longer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Annotated, Any
+
+from msgspec import Meta
+from msgspec.structs import replace
+
+from swoosh import budgets, limits, windows
+from swoosh.board_council import BoardCouncil, end_cycle, is_planning, is_running
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.council_description import describe_council
+from swoosh.hashing import digest
+from swoosh.hlc import time_text
+from swoosh.inputs import Address, Agreement, Count, Inputs, Word, check_distinct
+from swoosh.state import BoardPlan, BoardRule, BoardTask, CycleOutcome, Execution, Plan, Submission
+
+_NO_CYCLE = "the project has no cycle on the board; `swoosh projects` shows what it waits for"
+
+
+@guard
+def council_on_board(c: Context) -> Verdict:
+    """Reads the council; refuses unless it works on the board."""
+    if not c.regions.council.board:
+        return refused("the council does not work on the board; an operator chooses that with COUNCIL_BOARD_SET")
+    return passed("the council works on the board")
+
+
+@guard
+def plan_has_own_tasks(c: Context) -> Verdict:
+    """Reads the council; refuses if it works on the board, where other steps run the cycle."""
+    if c.regions.council.board:
+        return refused("the council works on the board; use the steps CYCLE_*, which the current `swoosh helper` takes")
+    return passed("the council's plans have their own tasks")
+
+
+# --- plan -------------------------------------------------------------------------------------------------------------
+
+
+@inputs
+class CyclePlan(Agreement, frozen=True):
+    """Gives the number of the cycle, the hashes that its plan is based on, and the ids of its tasks on the board."""
+
+    cycle: Count
+    tasks: Annotated[tuple[Word, ...], Meta(max_length=limits.PLANNED_TASKS_MAX)]
+
+    def __post_init__(self) -> None:
+        Agreement.__post_init__(self)
+        check_distinct("tasks", self.tasks)
+
+
+@guard
+def setup_passed(c: Context) -> Verdict:
+    """Reads the last trial run and the board's setup command; refuses unless that command has passed."""
+    council = _describe(c)
+    if council is None or not council.has_passed_trial(c.regions.tasks.rules):
+        return refused("the setup has not passed a trial run; record one with ENVIRONMENT_TRIAL_RECORDED")
+    return passed("the setup has passed its trial run")
+
+
+@guard
+def tasks_plannable(c: Context) -> Verdict:
+    """Reads the board and the members; refuses a plan for another cycle, one with a task that cannot begin, and one
+    that has room for a running or submitted task but leaves it out. A plan without tasks only submits late merges."""
+    council, tasks, named = _describe(c), c.regions.tasks.entries, c.inputs.tasks
+    if council is None:
+        return refused(_NO_CYCLE)
+    if c.inputs.cycle != council.cycle:
+        return refused(f"the plan is for cycle {c.inputs.cycle}, but this is cycle {council.cycle}")
+    if unfit := [name for name in named if name not in tasks or not council.can_plan(tasks[name], tasks)]:
+        return refused(f"task {unfit[0]} is not running or submitted, and no member can begin it; leave it out")
+    left_out = {name for name, _ in tasks.where(_is_begun)}.difference(named)
+    if left_out and len(named) < limits.PLANNED_TASKS_MAX:
+        return refused(f"task {min(left_out)} is running or submitted; name it too")
+    if not named and not council.list_unsubmitted(tasks):
+        return refused("the plan has no tasks, and nothing is left to submit; wait until a task can begin")
+    return passed(f"{len(named)} tasks are running or submitted, or can begin")
+
+
+def _is_begun(task: BoardTask) -> bool:
+    return task.state in ("CLAIMED", "DONE") and not is_planning(task)
+
+
+@effect
+def lock_cycle_plan(c: Context) -> Mapping[str, Any]:
+    """Record the plan with its pins. Work that the last cycle has accepted but not submitted becomes this one's."""
+    sent, ended = c.inputs, c.regions.results.ended
+    plan = Plan(
+        plan_hash=digest("cycle", {"cycle": sent.cycle, "tasks": sorted(sent.tasks)}),
+        content_hash=sent.content_hash,
+        member_set_hash=sent.member_set_hash,
+        environment_hash=sent.environment_hash,
+        window_id=c.window_id,
+        deadline_ms=c.now_ms + _get_rule(c).work_ms,
+        board=BoardPlan(sent.tasks, c.now_ms, accepted=ended[-1].pending if ended else ()),
+    )
+    return {"execution": _enter_window(c, plan)}
+
+
+# --- work -------------------------------------------------------------------------------------------------------------
+
+
+@guard
+def work_over(c: Context) -> Verdict:
+    """Reads the plan's tasks, the members and the time; refuses before the deadline while a task is running, or an
+    available member can claim one."""
+    council, tasks = _describe(c), c.regions.tasks.entries
+    if council is None:
+        return refused(_NO_CYCLE)
+    may_begin = _may_agents_begin(c)
+    left = [
+        name
+        for name, task in council.list_planned(tasks)
+        if is_running(task) or (may_begin and council.is_sure_to_be_claimed(name, task, tasks))
+    ]
+    return _require_none_left(council, left, "running or can be claimed")
+
+
+@effect
+def open_cycle_review(c: Context) -> Mapping[str, Any]:
+    """Record the window of the review, and its deadline."""
+    return {"execution": _enter_window(c, replace(_get_plan(c), deadline_ms=c.now_ms + _get_rule(c).review_ms))}
+
+
+# --- review -----------------------------------------------------------------------------------------------------------
+
+
+class ApprovedWork(Inputs, frozen=True):
+    """Names a task and its submitted commit, or its evidence if it has no commit."""
+
+    task: Word
+    commit: Address
+
+
+@inputs
+class AcceptedWork(Inputs, frozen=True):
+    """Lists the submissions to accept. A cycle may have none."""
+
+    submissions: Annotated[tuple[ApprovedWork, ...], Meta(max_length=limits.PLANNED_TASKS_MAX)] = ()
+
+    def __post_init__(self) -> None:
+        check_distinct("submissions", tuple(each.task for each in self.submissions))
+
+
+@guard
+def review_over(c: Context) -> Verdict:
+    """Reads the plan's submissions, the members and the time; refuses before the deadline while available members can
+    decide one."""
+    council, board = _describe(c), c.regions.tasks
+    if council is None:
+        return refused(_NO_CYCLE)
+    planned = council.list_planned(board.entries) if _may_agents_begin(c) else ()
+    left = [name for name, task in planned if council.is_sure_to_be_reviewed(task, board.rules)]
+    return _require_none_left(council, left, "in review by members")
+
+
+@guard
+def work_approved(c: Context) -> Verdict:
+    """Reads the named tasks and their verdicts; refuses a task outside the plan, another commit than the submitted one,
+    and a submission that lacks its approvals."""
+    council, board = _describe(c), c.regions.tasks
+    if council is None:
+        return refused(_NO_CYCLE)
+    planned = dict(council.list_planned(board.entries))
+    for each in c.inputs.submissions:
+        task = planned.get(each.task)
+        if task is None:
+            return refused(f"task {each.task} is not in the plan; leave it to a later one")
+        if task.state != "DONE" or each.commit != (task.commit or task.evidence):
+            return refused(f"task {each.task} is {task.state}, and {each.commit[:80]} does not await its acceptance")
+        if not council.is_approved(task, board.rules):
+            return refused(f"task {each.task} lacks the approvals that it needs; leave it to a later plan")
+    return passed(f"{len(c.inputs.submissions)} submissions have the approvals that they need")
+
+
+@effect
+def accept_cycle_work(c: Context) -> Mapping[str, Any]:
+    """Accept the named tasks, which puts them into the merge queue. Mergers get as long as reviewers."""
+    board, names = c.regions.tasks, [each.task for each in c.inputs.submissions]
+    accepted = ((name, replace(board.entries[name], state="ACCEPTED", since_ms=c.now_ms, delay="")) for name in names)
+    planned = _get_board_plan(c)
+    planned = replace(planned, accepted=tuple(dict.fromkeys((*planned.accepted, *names))))
+    plan = replace(_get_plan(c), board=planned, deadline_ms=c.now_ms + _get_rule(c).review_ms)
+    return {"execution": _enter_window(c, plan), "tasks": replace(board, entries=board.entries.update(accepted))}
+
+
+# --- reverb -----------------------------------------------------------------------------------------------------------
+
+
+@guard
+def merges_over(c: Context) -> Verdict:
+    """Reads the accepted tasks and the time; refuses before the deadline while one is not yet merged, delivered,
+    delayed or sent back."""
+    council = _describe(c)
+    if council is None:
+        return refused(_NO_CYCLE)
+    return _require_none_left(council, council.list_merging(c.regions.tasks.entries), "in the merge queue")
+
+
+@guard
+def work_to_submit(c: Context) -> Verdict:
+    """Reads the accepted tasks; refuses unless one was merged or delivered, and no submission names it yet."""
+    council = _describe(c)
+    delivered = council.list_unsubmitted(c.regions.tasks.entries) if council else ()
+    if not delivered:
+        return refused("the cycle has nothing new to submit; end it with CYCLE_ENDED")
+    return passed(f"{len(delivered)} tasks were merged or delivered")
+
+
+@guard
+def work_submitted(c: Context) -> Verdict:
+    """Reads the accepted tasks; refuses while one was merged or delivered, and no submission names it."""
+    council = _describe(c)
+    if delivered := council.list_unsubmitted(c.regions.tasks.entries) if council else ():
+        return refused(f"no submission names task {delivered[0].task}; propose CYCLE_SUBMITTED first")
+    return passed("all that the cycle has delivered is submitted")
+
+
+@effect
+def submit_cycle_work(c: Context) -> Mapping[str, Any]:
+    """Record the commits and pull requests that no submission has named yet. Their list is the artifact."""
+    council, planned = _describe(c), _get_board_plan(c)
+    assert council is not None, "council_on_board has seen it"
+    delivered = (*planned.delivered, *council.list_unsubmitted(c.regions.tasks.entries))
+    plan = replace(_get_plan(c), board=replace(planned, delivered=delivered))
+    artifact = digest("delivered", [[each.task, each.commit, each.merged, each.pull_request] for each in delivered])
+    submission = Submission(plan.plan_hash, c.window_id, (artifact,), c.principal)
+    submissions = (*c.regions.execution.submissions, submission)[-limits.SUBMISSIONS_KEPT :]
+    return {"execution": replace(_enter_window(c, plan), submissions=submissions)}
+
+
+@effect
+def complete_cycle(c: Context) -> Mapping[str, Any]:
+    """End the cycle, and record what it has delivered. The active window stays until work begins in another."""
+    history = (*c.regions.execution.history, _get_plan(c).plan_hash)[-limits.HISTORY_KEPT :]
+    execution = replace(c.regions.execution, plan=None, history=history)
+    return {"execution": execution, "results": end_cycle(c.regions, CycleOutcome.COMPLETED, c.now_ms)}
+
+
+# --- another council --------------------------------------------------------------------------------------------------
+
+
+@guard
+def members_replaced(c: Context) -> Verdict:
+    """Reads the plan and the members; refuses unless an election has seated other members than the plan's."""
+    council = _describe(c)
+    if council is None or not council.has_new_members:
+        return refused("no other members were seated since the plan was locked; only an operator can drop it")
+    return passed(f"the members {council.member_set_hash} were seated since the plan was locked")
+
+
+@effect
+def interrupt_cycle(c: Context) -> Mapping[str, Any]:
+    """End the cycle early. Its tasks keep their claims, work and verdicts."""
+    results = end_cycle(c.regions, CycleOutcome.INTERRUPTED, c.now_ms)
+    return {"execution": replace(c.regions.execution, plan=None), "results": results}
+
+
+# --- shared -----------------------------------------------------------------------------------------------------------
+
+
+def _describe(c: Context) -> BoardCouncil | None:
+    return describe_council(c.regions, c.registry, c.now_ms)
+
+
+def _may_agents_begin(c: Context) -> bool:
+    board = c.regions.tasks
+    return not (board.rules.paused or budgets.day_spent(board.rules, board.usage, c.now_ms))
+
+
+def _require_none_left(council: BoardCouncil, left: Sequence[str], what: str) -> Verdict:
+    """Pass if the phase waits for no task or its deadline is past, and otherwise refuse."""
+    if not left:
+        return passed(f"no task is {what}")
+    if council.is_past_deadline:
+        return passed(f"the deadline is past; {len(left)} tasks are left to a later cycle")
+    return refused(f"task {left[0]} is {what}; wait for that, or for the deadline at {time_text(council.deadline_ms)}")
+
+
+def _enter_window(c: Context, plan: Plan) -> Execution:
+    """Return the execution with this plan, and with the step's window as the active one."""
+    beat = windows.beat_index(c.registry)
+    return replace(c.regions.execution, plan=plan, active_window_id=c.window_id, beat_index=beat)
+
+
+def _get_rule(c: Context) -> BoardRule:
+    assert c.regions.council.board, "council_on_board has seen it"
+    return c.regions.council.board
+
+
+def _get_plan(c: Context) -> Plan:
+    assert c.regions.execution.plan is not None, "WORK, REVIEW and REVERB have a plan"
+    return c.regions.execution.plan
+
+
+def _get_board_plan(c: Context) -> BoardPlan:
+    planned = _get_plan(c).board
+    assert planned, "a council cannot choose or leave the board while a plan is locked"
+    return planned
